@@ -103,7 +103,7 @@ package actor AlertMonitor {
   }
 
   private func events(among members: [Member]) async -> [AlertEvent] {
-    let (problems, schedules) = (await registry.problemChecks.commonProblems(among: members), records.schedules)
+    let (problems, schedules) = (await registry.problems.commonProblems(among: members), records.schedules)
     return problems.compactMap { AlertEvent.derived(from: $0, members: members, schedules: schedules) }
       + missedRuns.events(in: schedules)
   }

@@ -11,8 +11,8 @@ extension ProblemSurvey {
   /// Calls every member.
   /// - Parameter witnesses: the nodes that the stored notices name, which may no longer be members.
   init(by node: MemberName, of members: [Member], witnesses: [MemberName], _ registry: RunnerRegistry) async {
-    let (open, silent) = await registry.problemChecks.problems()
-    problems = open.map { ($0, registry.problemChecks.witnesses(of: $0)) }
+    let (open, silent) = await registry.problems.ofCluster()
+    problems = open.map { ($0, registry.problems.witnesses(of: $0)) }
     standings = [node: .responding(run: 0)]
     for member in members {
       let absence: AlertDuty.Standing = member.state == .left ? .stopped : .down

@@ -44,7 +44,7 @@ package struct CatalogWriters: Sendable {
 /// The running cluster, as far as definitions depend on it. `RunnerRegistry` implements and documents it.
 package protocol CatalogHost: Actor {
   nonisolated var loop: EventLoop { get }
-  nonisolated var overrides: RunnerDirectory { get }
+  nonisolated var catalog: CatalogDirectory { get }
   nonisolated var schedules: ScheduleDirectory { get }
   nonisolated var scheduleTime: Int64 { get }
   nonisolated var hasPeers: Bool { get }

@@ -20,7 +20,7 @@ package actor CodeKeeper: NodeActor {
     var dueAt = ContinuousClock.now
   }
 
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private var builds: [String: Build] = [:]
   private var removing: Set<String> = []
   /// When a deletion that has failed is tried again.
@@ -32,41 +32,41 @@ package actor CodeKeeper: NodeActor {
   /// For how long a preparation waits for the store or a peer.
   private static let patience = Duration.seconds(60)
 
-  package init(_ services: NodeServices) { self.services = services }
+  package init(_ core: NodeCore) { self.core = core }
 
   private nonisolated var trees: CodeTrees { local.trees }
 
   /// Runs until it is cancelled. Start it once the node has the cluster's records and has resumed its processes.
   func run(waking worker: ClusterWorker) async {
-    let wake: @Sendable () -> Void = { [changes = trees.changes, loop = services.loop] in
+    let wake: @Sendable () -> Void = { [changes = trees.changes, loop = core.loop] in
       loop.execute { changes.signal() }
     }
-    local.overrides.deployments.observe(wake)
-    local.overrides.services.observe { _ in wake() }
+    local.catalog.deployments.observe(wake)
+    local.catalog.services.observe { _ in wake() }
     var hasTrees = true
     while !Task.isCancelled {
       let seen = trees.changes.count
       // A service has code only through its runner, so most clusters need not look at their services.
       let isIdle =
         !hasTrees && builds.isEmpty
-        && (local.overrides.deployments.all.isEmpty || local.overrides.namedCode?.isEmpty != false)
+        && (local.catalog.deployments.all.isEmpty || local.catalog.namedCode?.isEmpty != false)
       if !isIdle { hasTrees = await reconcile(worker) }
       await trees.changes.wait(after: seen, atMost: isIdle ? nil : .seconds(2))
       // Records may change in thousands.
-      try? await services.loop.sleep(for: .milliseconds(20))
+      try? await core.loop.sleep(for: .milliseconds(20))
     }
   }
 
   /// Returns whether any tree is on disk.
   private func reconcile(_ worker: ClusterWorker) async -> Bool {
     let onDisk = await trees.survey()
-    guard services.lifecycle.phase == .open else { return true }
+    guard core.lifecycle.phase == .open else { return true }
     startBuilds(needs)
-    if let named = local.overrides.namedCode {
+    if let named = local.catalog.namedCode {
       for tree in onDisk.subtracting(keptTrees) { evict(tree) }
       copyFiles(of: named)
     }
-    for name in local.overrides.deployments.all.map(\.runner) {
+    for name in local.catalog.deployments.all.map(\.runner) {
       if await local.runners[name]?.settings.lacksCode == !local.lacksCode(of: name) { await local.adjust(name) }
     }
     await worker.reviewOffers()
@@ -75,15 +75,15 @@ package actor CodeKeeper: NodeActor {
 
   /// A service's `earlier` revision keeps only its files, or each service could add a tree of its own.
   private var keptTrees: [String] {
-    let ofServices = local.overrides.services.all.flatMap {
+    let ofServices = local.catalog.services.all.flatMap {
       [$0.current.program.release, $0.previous?.program.release]
     }
-    return (local.overrides.deployments.all.flatMap(\.releases) + ofServices).compactMap { $0?.code?.tree }
+    return (local.catalog.deployments.all.flatMap(\.releases) + ofServices).compactMap { $0?.code?.tree }
   }
 
   /// A previous release is only kept. A node that never had it prepares it when a rollback asks for it.
   private var needs: [String: Need] {
-    let (deployments, directory) = (local.overrides.deployments.all, local.overrides.services)
+    let (deployments, directory) = (local.catalog.deployments.all, local.catalog.services)
     var all = deployments.compactMap { deployment -> Need? in
       guard let next = deployment.next, next.step >= .preparing else { return nil }
       return next.release.code.map { Need(code: $0, token: next.token) }
@@ -94,7 +94,7 @@ package actor CodeKeeper: NodeActor {
       releases += revisions.compactMap { $0?.program.release }
     }
     // `prepare` is a command of the restored cluster, like the jobs that a paused restore holds back.
-    if !local.overrides.isHeld { all += releases.compactMap(\.code).map { Need(code: $0) } }
+    if !local.catalog.isHeld { all += releases.compactMap(\.code).map { Need(code: $0) } }
     let wanted = all.filter { local.preparesCode(of: $0.code.runner) }
     return Dictionary(wanted.map { ($0.code.tree, $0) }) { first, _ in first }
   }
@@ -119,19 +119,19 @@ package actor CodeKeeper: NodeActor {
       build.need = need
       let hasTurn = build.dueAt <= .now && builds.values.count { $0.task != nil } < limit
       if build.task == nil, hasTurn, !removing.contains(tree) {
-        build.task = services.tasks.start { await self.build(need.code) }
+        build.task = core.tasks.start { await self.build(need.code) }
       }
       builds[tree] = build
     }
   }
 
   private func build(_ code: RunnerCode) async {
-    let (tree, logger) = (code.tree, services.logger)
+    let (tree, logger) = (code.tree, core.logger)
     let metadata: Logger.Metadata = ["runner": "\(code.runner)", "tree": "\(tree)"]
     logger.info("preparing a runner's code", metadata: metadata)
     do {
       let queue = view.claim(of: code.runner)?.queueName ?? QueueName(trusted: code.runner.rawValue)
-      let allowed = local.allowedExecutors(of: code.runner, queue: queue, overrides: local.overrides[code.runner])
+      let allowed = local.allowedExecutors(of: code.runner, queue: queue, overrides: local.catalog[code.runner])
       try await TreeBuilder(local.execution.work.execution).build(code, from: listing(of: code), allowed: allowed) {
         names in
         try await insisting { try await files.chunks(names, ofSet: code.files ?? "") }.map(\.bytes)
@@ -159,20 +159,20 @@ package actor CodeKeeper: NodeActor {
     while true {
       try Task.checkCancellation()
       do { return try await call() } catch let error as SupervisorError where error.isTransient && .now < deadline {}
-      try await services.loop.sleep(for: .milliseconds(500))
+      try await core.loop.sleep(for: .milliseconds(500))
     }
   }
 
   /// With a store for each node, every node keeps the files, so that any survivor can pass them on.
   private func copyFiles(of named: [RunnerCode]) {
     copied.formIntersection(named.fileSets)
-    let uploading = local.overrides.deployments.all.compactMap { $0.next?.step == .uploading ? $0.next : nil }
+    let uploading = local.catalog.deployments.all.compactMap { $0.next?.step == .uploading ? $0.next : nil }
     let missing = named.filter { code in
       code.files.map { !copied.contains($0) } == true && builds[code.tree]?.task == nil
         && !uploading.contains { $0.release.code == code }
     }
-    guard services.store.asEmbedded != nil, !missing.isEmpty, !exchange(&isCopying, with: true) else { return }
-    services.tasks.start { await self.copy(missing) }
+    guard core.store.asEmbedded != nil, !missing.isEmpty, !exchange(&isCopying, with: true) else { return }
+    core.tasks.start { await self.copy(missing) }
   }
 
   private func copy(_ missing: [RunnerCode]) async {
@@ -181,7 +181,7 @@ package actor CodeKeeper: NodeActor {
       guard let id = code.files, !copied.contains(id) else { continue }
       if (try? await files.gather(id, of: code.runner)) == true { copied.insert(id) } else { hasFailed = true }
     }
-    if hasFailed { try? await services.loop.sleep(for: .seconds(10)) }
+    if hasFailed { try? await core.loop.sleep(for: .seconds(10)) }
     isCopying = false
   }
 
@@ -190,13 +190,13 @@ package actor CodeKeeper: NodeActor {
   private func evict(_ tree: String) {
     guard builds[tree] == nil, !trees.isUsed(tree), removalDueAt[tree] ?? .now <= .now, removing.insert(tree).inserted
     else { return }
-    services.tasks.start { await self.remove(tree) }
+    core.tasks.start { await self.remove(tree) }
   }
 
   private func remove(_ tree: String) async {
     removalDueAt[tree] = nil
     do throws(FileError) { try await trees.remove(tree) } catch {
-      services.logger.warning("cannot delete a runner's old code", metadata: ["reason": "\(error)"])
+      core.logger.warning("cannot delete a runner's old code", metadata: ["reason": "\(error)"])
       removalDueAt[tree] = .now + .seconds(3600)
     }
     removing.remove(tree)
@@ -208,7 +208,7 @@ package actor CodeKeeper: NodeActor {
   /// Reports how far this node is with a deployment's tree.
   func progress(of runner: RunnerName, token: String) -> CodeProgress {
     guard local.preparesCode(of: runner) else { return CodeProgress(node: node, state: .ineligible) }
-    guard let next = local.overrides.deployments[runner]?.next, next.token == token, let tree = next.release.code?.tree
+    guard let next = local.catalog.deployments[runner]?.next, next.token == token, let tree = next.release.code?.tree
     else { return CodeProgress(node: node, state: .waiting) }
     if trees.isReady(tree) { return CodeProgress(node: node, state: .ready) }
     guard let build = builds[tree], build.need.token == token else { return CodeProgress(node: node, state: .waiting) }
@@ -220,7 +220,7 @@ package actor CodeKeeper: NodeActor {
   var problems: [Problem] {
     builds.compactMap { tree, build in
       let runner = build.need.code.runner
-      guard build.need.token == nil || local.overrides.deployments.current(of: runner).code?.tree == tree,
+      guard build.need.token == nil || local.catalog.deployments.current(of: runner).code?.tree == tree,
         let lines = trees.failure(of: tree)?.fields(separatedBy: "\n")
       else { return nil }
       let reason = (lines.prefix(1) + lines.dropFirst().suffix(3)).joined(separator: "; ").shortened(toBytes: 600)

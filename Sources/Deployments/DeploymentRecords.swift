@@ -7,7 +7,7 @@ import Gossip
 ///
 /// With a store for each node, two nodes could change a record at the same time. The owner puts those changes in order.
 package actor DeploymentRecords: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private var keeper: RecordKeeper?
   /// When each unfinished deployment was last asked about, or first seen here.
   private var contacts: [RunnerName: ContinuousClock.Instant] = [:]
@@ -15,7 +15,7 @@ package actor DeploymentRecords: NodeActor {
   /// Carries the body that a swap has found instead of the expected one.
   private struct Mismatch: Error { let body: [UInt8] }
 
-  package init(_ services: NodeServices) { self.services = services }
+  package init(_ core: NodeCore) { self.core = core }
 
   func use(_ keeper: RecordKeeper) { self.keeper = keeper }
 
@@ -47,7 +47,7 @@ package actor DeploymentRecords: NodeActor {
 
   /// - Parameter announced: the runners for which webhooks know this problem, perhaps from a former owner.
   func problems(announced: Set<String>) -> [Problem] {
-    let unfinished = local.overrides.deployments.all.filter {
+    let unfinished = local.catalog.deployments.all.filter {
       $0.next != nil && view.claim(of: $0.runner)?.ownerName == node
     }
     contacts = contacts.filter { name, _ in unfinished.contains { $0.runner == name } }

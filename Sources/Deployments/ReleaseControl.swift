@@ -19,7 +19,7 @@ package actor ReleaseControl: NodeActor {
     package var error: String?
   }
 
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private nonisolated let router: Router
   private nonisolated let records: DeploymentRecords
   private nonisolated let keeper: CodeKeeper
@@ -31,10 +31,10 @@ package actor ReleaseControl: NodeActor {
   private static let maximumSwaps = 20
 
   package init(
-    _ services: NodeServices, _ router: Router, _ records: DeploymentRecords, _ keeper: CodeKeeper,
+    _ core: NodeCore, _ router: Router, _ records: DeploymentRecords, _ keeper: CodeKeeper,
     _ worker: ClusterWorker, _ submissions: JobSubmitter, _ jobs: JobControl
   ) {
-    (self.services, self.router, self.records, self.keeper) = (services, router, records, keeper)
+    (self.core, self.router, self.records, self.keeper) = (core, router, records, keeper)
     (self.worker, self.submissions, self.jobs) = (worker, submissions, jobs)
   }
 
@@ -45,7 +45,7 @@ package actor ReleaseControl: NodeActor {
   }
 
   /// Begins to prepare code. Call it once the node has joined and has resumed its services.
-  package func start() { services.tasks.start { [keeper, worker] in await keeper.run(waking: worker) } }
+  package func start() { core.tasks.start { [keeper, worker] in await keeper.run(waking: worker) } }
 
   /// - Parameter announced: the problems that webhooks know as open.
   package func problems(announced: [Problem]) async -> [Problem] {
@@ -141,9 +141,9 @@ package actor ReleaseControl: NodeActor {
   }
 
   private func obstacleToMigration(on runner: RunnerName) -> String? {
-    if local.overrides.isHeld { return "before_update cannot run: \(RestoreHold.notice)" }
+    if local.catalog.isHeld { return "before_update cannot run: \(RestoreHold.notice)" }
     let isStopped = view.claim(of: runner)?.state == .stopped
-    guard isStopped || local.overrides[runner].isPaused else { return nil }
+    guard isStopped || local.catalog[runner].isPaused else { return nil }
     let (state, remedy) = isStopped ? ("stopped", "start") : ("paused", "resume")
     return
       "before_update cannot run while runner \(runner) is \(state); run `hero-supervisor runner \(remedy) \(runner)`"

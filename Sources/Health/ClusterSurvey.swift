@@ -4,13 +4,13 @@ import Gossip
 
 /// Figures about this node and the whole cluster. Each names the nodes whose part is missing.
 package actor ClusterSurvey: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private nonisolated let router: Router
   private nonisolated let clusterWork: ClusterWork
   private var knownExecutors: (names: Set<ExecutorName>, until: ContinuousClock.Instant)?
 
-  package init(_ services: NodeServices, _ router: Router, _ clusterWork: ClusterWork) {
-    self.services = services
+  package init(_ core: NodeCore, _ router: Router, _ clusterWork: ClusterWork) {
+    self.core = core
     self.router = router
     self.clusterWork = clusterWork
   }
@@ -77,9 +77,9 @@ package actor ClusterSurvey: NodeActor {
   /// Paused queues do not count.
   package func oldestQueuedJob() async -> Timestamp? {
     var oldest: Timestamp?
-    if local.overrides.isHeld { return nil }
+    if local.catalog.isHeld { return nil }
     let runners = await Array(local.runners.values)
-    let active = Set(runners.filter { !local.overrides[$0.name].isPaused }.map(\.queue.name))
+    let active = Set(runners.filter { !local.catalog[$0.name].isPaused }.map(\.queue.name))
     for queue in await Array(local.queues.values) where active.contains(queue.name) {
       guard let time = await queue.waitingSince() else { continue }
       oldest = min(oldest ?? time, time)
@@ -114,7 +114,7 @@ package actor ClusterSurvey: NodeActor {
   }
 
   /// This node's space. It does not wait for I/O.
-  package func space() async -> NodeSpace { await services.ownSpace() }
+  package func space() async -> NodeSpace { await core.ownSpace() }
 
   /// Returns the space of the members that report it in time, sorted by name.
   package func spaces() async -> [NodeSpace] {

@@ -9,7 +9,7 @@ extension Calls {
   static let diskSpace = Call<Void, NodeSpace>("node.space")
 }
 
-extension NodeServices {
+extension NodeCore {
   package func serveFigures(in calls: inout CallTable) {
     let local = local
     calls.serve(Calls.history) { local.measurements.lastHour }

@@ -6,14 +6,14 @@ import Logging
 
 /// Checks this node's health, publishes it, and keeps that of all members in the view.
 package actor HealthGossip: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private let disk: DiskWatch
   private var writeFault: String?
   private var loggedCauses: Set<String> = []
 
-  init(_ services: NodeServices) {
-    self.services = services
-    disk = DiskWatch(services.local.execution.work.execution.health, on: services.loop)
+  init(_ core: NodeCore) {
+    self.core = core
+    disk = DiskWatch(core.local.execution.work.execution.health, on: core.loop)
   }
 
   /// Also watches the disk of a store, which may differ from that of the work directory.
@@ -43,14 +43,14 @@ package actor HealthGossip: NodeActor {
   /// Runs until it is cancelled.
   package func probePeriodically() async {
     // Either kind of probe may hang, which must not hold up the reports.
-    services.tasks.start { [disk] in await disk.run() }
-    services.tasks.start { [starts, loop = services.loop] in
+    core.tasks.start { [disk] in await disk.run() }
+    core.tasks.start { [starts, loop = core.loop] in
       await loop.repeating(every: .seconds(1)) { await starts.probe() }
     }
-    await services.loop.repeating(every: .seconds(1)) {
+    await core.loop.repeating(every: .seconds(1)) {
       await disk.tick()
       let hang = await disk.hang
-      if services.lifecycle.set(.hungDisk, hang != nil) { view.changed() }
+      if core.lifecycle.set(.hungDisk, hang != nil) { view.changed() }
       if let hang { await local.execution.work.execution.releaseUnlaunched(hang) }
       await update()
       logChanges()
@@ -60,9 +60,9 @@ package actor HealthGossip: NodeActor {
   private func logChanges() {
     let current = Set(causes)
     for cause in current.subtracting(loggedCauses) {
-      services.logger.warning("this node is unhealthy", metadata: ["reason": "\(cause)"])
+      core.logger.warning("this node is unhealthy", metadata: ["reason": "\(cause)"])
     }
-    if current.isEmpty, !loggedCauses.isEmpty { services.logger.notice("this node is healthy again") }
+    if current.isEmpty, !loggedCauses.isEmpty { core.logger.notice("this node is healthy again") }
     loggedCauses = current
   }
 
@@ -74,7 +74,7 @@ package actor HealthGossip: NodeActor {
 
   private func update() async {
     var fault = await disk.fault
-    if fault == nil { fault = await services.store.diskFault() }
+    if fault == nil { fault = await core.store.diskFault() }
     writeFault = fault
     await publish()
   }

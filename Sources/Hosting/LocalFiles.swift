@@ -7,10 +7,10 @@ import Logging
 package struct LocalFiles: NodeComponent {
   private static let concurrentSets = 16
 
-  package let services: NodeServices
+  package let core: NodeCore
 
   package func using<Value>(_ body: (any FileStore) async throws -> Value) async throws(SupervisorError) -> Value {
-    do { return try await body(services.store) } catch let error as JobStoreError { throw .store(error) } catch {
+    do { return try await body(core.store) } catch let error as JobStoreError { throw .store(error) } catch {
       throw error as? SupervisorError ?? .files("\(error)")
     }
   }
@@ -57,7 +57,7 @@ package struct LocalFiles: NodeComponent {
   private func fetch(_ id: String, of runner: RunnerName, from giver: NodeName?) async throws(SupervisorError)
     -> FileSet?
   {
-    guard case .embedded = services.store.kind else { return nil }
+    guard case .embedded = core.store.kind else { return nil }
     var failure: SupervisorError?
     for peer in giver.map({ [$0] }) ?? view.ownership.peers {
       do throws(SupervisorError) {
@@ -119,9 +119,9 @@ package struct LocalFiles: NodeComponent {
 
   package func sweepPeriodically() async {
     let time = local.execution.settings.uploadTime
-    await services.loop.repeating("delete unused files", every: time / 6, logger: services.logger, isRetention: true) {
+    await core.loop.repeating("delete unused files", every: time / 6, logger: core.logger, isRetention: true) {
       // A peer with outdated records then spares them too. A full disk refuses the write, but must still be swept.
-      for code in local.overrides.namedCode ?? [] where services.store.asShared != nil {
+      for code in local.catalog.namedCode ?? [] where core.store.asShared != nil {
         if let id = code.files { _ = try? await using { try await $0.retain(id, of: code.runner) } }
       }
       try await sweep()
@@ -130,14 +130,14 @@ package struct LocalFiles: NodeComponent {
 
   /// Deletes the files that no job and no release needs. It waits until this node has the cluster's records.
   package func sweep() async throws(SupervisorError) {
-    guard services.lifecycle.phase == .open, let code = local.overrides.namedCode else { return }
+    guard core.lifecycle.phase == .open, let code = local.catalog.namedCode else { return }
     let time = local.execution.settings.uploadTime
     try await using { try await $0.deleteUnusedFiles(olderThan: time, except: code.fileSets) }
   }
 }
 
 extension NodeComponent {
-  package var files: LocalFiles { LocalFiles(services: services) }
+  package var files: LocalFiles { LocalFiles(core: core) }
 }
 
 extension SupervisorError {

@@ -2,7 +2,7 @@ import EventLoop
 import Logging
 
 /// The bottom layer of a node, on which ownership, placement and routing are built.
-package final class NodeServices: Sendable {
+package final class NodeCore: Sendable {
   package let local: LocalNode
   let view: ClusterView
   package let peers: Peers
@@ -38,23 +38,23 @@ package final class NodeServices: Sendable {
   }
 }
 
-/// A part of a node that uses `NodeServices`. It can write `view` for `services.view`, and likewise for the others.
+/// A part of a node that uses `NodeCore`. It can write `view` for `core.view`, and likewise for the others.
 package protocol NodeComponent: Sendable {
-  var services: NodeServices { get }
+  var core: NodeCore { get }
 }
 
 extension NodeComponent {
-  package var local: LocalNode { services.local }
-  package var view: ClusterView { services.view }
-  package var peers: Peers { services.peers }
-  package var reconciliation: ReconciliationSchedule { services.reconciliation }
+  package var local: LocalNode { core.local }
+  package var view: ClusterView { core.view }
+  package var peers: Peers { core.peers }
+  package var reconciliation: ReconciliationSchedule { core.reconciliation }
   /// The name of this node.
-  package var node: NodeName { services.node }
+  package var node: NodeName { core.node }
 }
 
 /// A component that is an actor on the node's event loop.
 package protocol NodeActor: Actor, NodeComponent {}
 
 extension NodeActor {
-  package nonisolated var unownedExecutor: UnownedSerialExecutor { services.serialExecutor }
+  package nonisolated var unownedExecutor: UnownedSerialExecutor { core.serialExecutor }
 }

@@ -60,6 +60,6 @@ package final class VolumeGauge: Sendable {
   }
 }
 
-extension NodeServices {
+extension NodeCore {
   package func ownSpace() async -> NodeSpace { NodeSpace(node: node, store: await store.space(), volume: disk.volume) }
 }

@@ -4,17 +4,17 @@ import Gossip
 
 /// Calls about one job or run. `JobRouting` finds the node that carries them out.
 package actor JobControl: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private nonisolated let router: Router
   private nonisolated let routing: any JobRouting
   private nonisolated let runControl: RunControl
   private nonisolated let submissions: JobSubmitter
 
   package init(
-    _ services: NodeServices, _ router: Router, _ routing: any JobRouting, _ runControl: RunControl,
+    _ core: NodeCore, _ router: Router, _ routing: any JobRouting, _ runControl: RunControl,
     _ submissions: JobSubmitter
   ) {
-    self.services = services
+    self.core = core
     self.router = router
     self.routing = routing
     self.runControl = runControl
@@ -23,7 +23,7 @@ package actor JobControl: NodeActor {
 
   /// Enqueues a created job. Has no effect if it is already queued or running.
   package func start(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     try await runControl.awaitTurn(forJob: id, of: scope, isRetry: false)
     let target = try await ChangeTarget { () async throws(SupervisorError) in
       do throws(SupervisorError) { try await routing.start(id, of: scope) } catch { throw router.forClient(error) }
@@ -37,7 +37,7 @@ package actor JobControl: NodeActor {
   package func retry(_ id: JobID, of scope: JobScope = .all, timeout: Double? = nil, isPlanned: Bool = false)
     async throws(SupervisorError)
   {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     // If the lookup fails, the retry reports why.
     if !isPlanned, let record = try? await routing.details(id, of: scope).record,
       let error = try await runControl.refusalsDuringCleanUp(of: [record], scope)[id]
@@ -55,7 +55,7 @@ package actor JobControl: NodeActor {
 
   /// Like `start`, but also skips any remaining `runAt` delay or retry backoff.
   package func startNow(_ id: JobID, of scope: JobScope = .all) async throws(SupervisorError) {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     try await runControl.awaitTurn(forJob: id, of: scope, isRetry: false)
     let target = try await ChangeTarget { () async throws(SupervisorError) in
       try await routing.askHolder(of: id) { try await $0.call(Calls.startNow, (id, of: scope)) }
@@ -104,7 +104,7 @@ package actor JobControl: NodeActor {
   package func result(
     _ id: JobID, of scope: JobScope, within time: Duration
   ) async throws(SupervisorError) -> JobResult? {
-    try await services.loop.withTimeout(time) {
+    try await core.loop.withTimeout(time) {
       await Result.of { () async throws(SupervisorError) in try await self.result(id, of: scope) }
     }?.get()
   }

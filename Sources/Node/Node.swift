@@ -171,7 +171,7 @@ package actor Node {
       let disk = if case .sqlite(let path) = configuration.store { path } else { configuration.dataDirectory }
       await registry.space.start(at: disk, maximumBytes: configuration.retention.maximumBytes)
       if store.embedded != nil, let slash = disk.lastIndex(of: "/") {
-        await registry.problemChecks.watchDisk(of: String(disk[...slash]))
+        await registry.problems.watchDisk(of: String(disk[...slash]))
       }
       exports = ExportService(configuration, registry, embedded: store.embedded, on: loop, logger: logger)
       await exports?.start()
@@ -179,7 +179,7 @@ package actor Node {
         configuration, registry, embedded: store.embedded, on: loop, logger: logger, checkRestart: checkRestart,
         onCommit: { [weak self] in await self?.stopForMove() })
       await moves?.start()
-      if registry.overrides.isHeld { logger.warning("\(RestoreHold.notice)") }
+      if registry.catalog.isHeld { logger.warning("\(RestoreHold.notice)") }
       try await serve(registry, store, records, processes, auth, system)
     } catch {
       if handover != nil { InPlaceRestart.abandon(error, logger) }
@@ -209,7 +209,7 @@ package actor Node {
         [weak self] in await self?.dashboardURL
       }
       webhooks = try await setup.start(store, registry)
-      await registry.operations.prepareDecommissioning(webhooks: webhooks) { [weak self] in
+      await registry.maintenance.prepareDecommissioning(webhooks: webhooks) { [weak self] in
         try await self?.stopForGood()
       }
       // The guard must precede the first job. It comes no earlier, because loading it keeps a processor busy.
@@ -282,10 +282,10 @@ package actor Node {
         var upkeep = RecordUpkeep(keeper: records.keeper)
         await upkeep.run(in: registry.view.cluster, on: loop, logger: logger)
       }
-      let watchdog = Task(executorPreference: loop) { await registry.problemChecks.watchChecks() }
+      let watchdog = Task(executorPreference: loop) { await registry.problems.watchChecks() }
       let checking = Task(executorPreference: loop) {
         await self.loop.repeating(every: .seconds(1)) {
-          await registry.problemChecks.checkProblems(
+          await registry.problems.checkProblems(
             besides: await self.findProblems(store, registry, records)
               + registry.releases.problems(announced: records.alerts.openProblems),
             announced: records.alerts.openProblems)
@@ -338,7 +338,7 @@ package actor Node {
       context: RunnerContext(
         loop: loop, store: store.jobs, executors: executors, settings: settings, processes: processes,
         launcher: parts.launcher, groups: parts.groups, workspaces: parts.workspaces, logger: logger,
-        overrides: records.runnerOverrides, schedules: records.schedules, labels: records.labels),
+        catalog: records.catalog, schedules: records.schedules, labels: records.labels),
       configured: configuration.runners, preferences: configuration.preferredNodes, system: system)
     await registry.releases.load(records: records.keeper)
     registry.local.failingJobs.inherit(records.alerts.openProblems, at: .now) { _ in false }
@@ -383,7 +383,7 @@ package actor Node {
         // These report queues on hold, clock jumps, connectivity problems, TLS file problems and a paused import.
         let notices = [
           await registry.gate.summary, await store.clockNotice(), await registry.membership.remark,
-          await self?.certificateNotice(), registry.overrides.isHeld ? RestoreHold.notice : nil,
+          await self?.certificateNotice(), registry.catalog.isHeld ? RestoreHold.notice : nil,
           registry.moves.isPaused ? NodeLifecycle.moveNotice : nil,
         ].compactMap(\.self)
         return notices.isEmpty ? nil : notices.joined(separator: "; ")

@@ -15,7 +15,7 @@ struct NodeRecords {
   /// Persists the records on this node's disk.
   let keeper: RecordKeeper
   /// The runner settings that were changed at run time.
-  let runnerOverrides = RunnerDirectory()
+  let catalog = CatalogDirectory()
   let schedules = ScheduleDirectory()
   let labels = LabelDirectory()
   let alerts = AlertDirectory()
@@ -32,7 +32,7 @@ struct NodeRecords {
   ) throws(CommandFailure) {
     self.logger = logger
     setAside = SetAsideFile(configuration, on: loop, logger: logger)
-    unreadable = UnreadableRecords(templates: runnerOverrides.templates, vault: secrets, logger: logger)
+    unreadable = UnreadableRecords(templates: catalog.templates, vault: secrets, logger: logger)
     do throws(RecordsUnreadable) {
       keeper = try RecordKeeper(
         path: "\(configuration.dataDirectory)/records", author: configuration.nodeName.member,
@@ -43,11 +43,11 @@ struct NodeRecords {
           labels.forget($0)
           joinTokens.forget($0)
         },
-        onChange: { [runnerOverrides, schedules, labels, alerts, joinTokens, unreadable] in
+        onChange: { [catalog, schedules, labels, alerts, joinTokens, unreadable] in
           createdKeys.learn($0)
           secrets.learn($0)
-          runnerOverrides.learn($0)
-          schedules.learn($0, templates: runnerOverrides.templates)
+          catalog.learn($0)
+          schedules.learn($0, templates: catalog.templates)
           labels.remember($0)
           alerts.learn($0)
           joinTokens.learn($0)
@@ -61,7 +61,7 @@ struct NodeRecords {
           "if you delete it, this node lacks the keys, schedules and settings made at run time until a peer sends them",
         ])
     }
-    runnerOverrides.finishLoading()
+    catalog.finishLoading()
     schedules.runNotes.write(to: keeper)
   }
 

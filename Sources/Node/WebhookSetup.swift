@@ -23,7 +23,7 @@ struct WebhookSetup: Sendable {
       options.secrets = hook.secrets.map { $0.reveal() }
       return options
     }
-    let (names, overrides) = (configured.map(\.name), registry.overrides)
+    let (names, overrides) = (configured.map(\.name), registry.catalog)
     for (hook, _) in vault.webhooks where names.contains(hook.name) {
       logger.warning("a configured webhook hides the stored one on this node", metadata: ["webhook": "\(hook.name)"])
     }

@@ -87,7 +87,7 @@ package final class JobEndRecorder: Sendable {
     fields["runner"] = .string(record.job.runner.rawValue)
     fields["outcome"] = .string(record.status.rawValue)
     fields["attempt"] = .stringConvertible(record.attempt)
-    fields["node"] = .string((record.startedAt.flatMap { _ in record.lease?.holder?.node } ?? node).rawValue)
+    fields["node"] = .string((record.startedAt.flatMap { _ in record.lease?.peer?.node } ?? node).rawValue)
     if let start = record.startedAt, let end = record.completedAt {
       let milliseconds = max(0, end.milliseconds - start.milliseconds)
       fields["seconds"] = .stringConvertible(Double(milliseconds) / 1000)

@@ -34,7 +34,7 @@ package struct LeaseHold: Hashable, Sendable {
     isShared: Bool = false
   ) {
     recorded = isShared ? .zero : .revoked
-    isWorkerStopping = isResumed && lease.holder == nil
+    isWorkerStopping = isResumed && lease.peer == nil
     awaitsContact = isResumed
     deadline = timeLeft.map { now + $0 }
     self.lease = lease
@@ -50,7 +50,7 @@ package struct LeaseHold: Hashable, Sendable {
     guard ending == nil else { return .lost }
     end = now + .seconds(lease.seconds)
     noteContact(at: now)
-    if !hasTimedOut, lease.holder == nil { isWorkerStopping = stopReason != nil }
+    if !hasTimedOut, lease.peer == nil { isWorkerStopping = stopReason != nil }
     return stopReason == nil && !hasTimedOut ? .active : .stop
   }
 

@@ -3,13 +3,13 @@ import Gossip
 
 /// Calls about runners, which go to their owners.
 package actor RunnerControl: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private nonisolated let router: Router
   private nonisolated let routing: any JobRouting
   private nonisolated let hosting: RunnerHosting
 
-  init(_ services: NodeServices, _ router: Router, _ routing: any JobRouting, _ hosting: RunnerHosting) {
-    self.services = services
+  init(_ core: NodeCore, _ router: Router, _ routing: any JobRouting, _ hosting: RunnerHosting) {
+    self.core = core
     self.router = router
     self.routing = routing
     self.hosting = hosting
@@ -29,7 +29,7 @@ package actor RunnerControl: NodeActor {
   /// Registers a runner on a node that suits the settings that it is about to get.
   package func register(_ name: RunnerName, queue: QueueName, overrides: RunnerOverrides) async throws(SupervisorError)
   {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     let demand = overrides.demandOnOwner(configured: local.configured[name])
     if !isKnown(name), let home = view.ownership.home(of: name, in: queue, demand), home != node {
       // The node may have just failed. Placement then corrects what the runner cannot do without.
@@ -44,7 +44,7 @@ package actor RunnerControl: NodeActor {
   /// Registers and starts a runner on the node that hosts its queue, or else on this node if it is fit. Idempotent.
   /// - Throws: `queueConflict` if the runner is registered with another queue.
   package func register(_ name: RunnerName, queue: QueueName) async throws(SupervisorError) {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     if try hosting.isRegistered(name, queue) { return }
     let known = view.ownership
     let isFit = !known.isDrained && known.health(of: node.member).grade == .healthy
@@ -69,7 +69,7 @@ package actor RunnerControl: NodeActor {
 
   /// Lets a stopped runner take jobs from its queue again.
   package func start(_ name: RunnerName) async throws(SupervisorError) {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     try await askOwner(of: name) { try await $0.call(Calls.startRunner, name) }
   }
 

@@ -17,7 +17,7 @@ extension RunnerRegistry: CatalogHost {
 
   /// The runners that may declare resources.
   package nonisolated var sizedRunners: [RunnerName] {
-    local.overrides.sized + local.configured.values.filter { !$0.resources.isEmpty }.map(\.name)
+    local.catalog.sized + local.configured.values.filter { !$0.resources.isEmpty }.map(\.name)
   }
 
   /// The settings that a runner would have on this node with these overrides.

@@ -18,7 +18,7 @@ public actor RunnerRegistry {
   nonisolated let placement: PlacementLoop
   private nonisolated let healthRouting: HealthRouting
   nonisolated let faultReports: FaultReports
-  nonisolated let maintenance: NodeMaintenance
+  nonisolated let nodeMaintenance: NodeMaintenance
   package nonisolated let webhookRelay: WebhookRelay
   package nonisolated let space: SpaceKeeper
   nonisolated let localLeases: LocalLeases
@@ -40,11 +40,11 @@ public actor RunnerRegistry {
   package nonisolated let moves: ClusterMove
   package nonisolated let restarts: ClusterRestarts
   package nonisolated let workKeeper: WorkKeeper
-  package nonisolated let operations: ClusterMaintenance
+  package nonisolated let maintenance: ClusterMaintenance
   package nonisolated let survey: ClusterSurvey
   package nonisolated let services: ServiceControl
   package nonisolated let releases: ReleaseControl
-  package nonisolated let problemChecks: ProblemChecks
+  package nonisolated let problems: ProblemMonitor
   /// How long calls to other nodes take.
   public nonisolated let peerCalls: Histogram
   package nonisolated var node: NodeName { context.node }
@@ -72,82 +72,82 @@ public actor RunnerRegistry {
     view = ClusterView(Ownership(me: context.node, preferences: preferences), on: context.loop)
     let reconciliation = ReconciliationSchedule(on: context.loop)
     local = LocalNode(context, configured: configured)
-    let services = NodeServices(
+    let core = NodeCore(
       context: context, local: local, view: view, peers: peers, reconciliation: reconciliation)
     // Kept here, since a dynamic cast of `ownership` would make each start scan all protocol conformances.
     var (transfers, leases): (GossipOwnership?, PeerLeases?)
     switch context.store.kind {
     case .shared(let store):
-      let leased = LeasedOwnership(services, store)
+      let leased = LeasedOwnership(core, store)
       (ownership, leases) = (leased, leased.leases)
     case .embedded(let store):
-      let gossiped = GossipOwnership(services, store)
+      let gossiped = GossipOwnership(core, store)
       (ownership, transfers) = (gossiped, gossiped)
     }
-    let admission = isClustered ? transfers.map { ClusterAdmission(services, $0.names, $0.duplicates) } : nil
+    let admission = isClustered ? transfers.map { ClusterAdmission(core, $0.names, $0.duplicates) } : nil
     let offers = WorkOffers(local, view: view, tasks: context.tasks, on: context.loop)
-    let holders = LeaseHolders(
+    let executing = ExecutingPeers(
       view: view, peers: peers, shared: context.store.asShared, tasks: context.tasks, on: context.loop,
       logger: context.logger)
     clusterWork = ClusterWork(
-      offers, holders, execution: context.execution, local: local, view: view, events: context.events)
-    let jobs = LocalJobs(services, ownership, admission: admission, reasons: WaitReasons(services, offers: offers))
-    localLeases = LocalLeases(services, ownership, jobs)
+      offers, executing, execution: context.execution, local: local, view: view, events: context.events)
+    let jobs = LocalJobs(core, ownership, admission: admission, reasons: WaitReasons(core, offers: offers))
+    localLeases = LocalLeases(core, ownership, jobs)
     localJobs = jobs
-    hosting = RunnerHosting(services, ownership)
-    placement = PlacementLoop(services, ownership, hosting)
-    healthRouting = HealthRouting(services, hosting, offers, localLeases)
-    faultReports = FaultReports(services)
+    hosting = RunnerHosting(core, ownership)
+    placement = PlacementLoop(core, ownership, hosting)
+    healthRouting = HealthRouting(core, hosting, offers, localLeases)
+    faultReports = FaultReports(core)
     let spool = ResultSpool(tasks: context.tasks, on: context.loop, logger: context.logger)
-    maintenance = NodeMaintenance(services, hosting, spool, transfers: transfers)
-    space = SpaceKeeper(services: services)
+    nodeMaintenance = NodeMaintenance(core, hosting, spool, transfers: transfers)
+    space = SpaceKeeper(core: core)
     let (handlers, webhooks) = (TransferHandlers(on: context.loop), LocalWebhooks(on: context.loop))
-    restarts = ClusterRestarts(services)
+    restarts = ClusterRestarts(core)
     var calls = CallTable()
     restarts.serve(in: &calls)
-    services.serviceKeeper.serve(in: &calls)
+    core.serviceKeeper.serve(in: &calls)
     placement.serve(in: &calls, hosting, faultReports)
     calls.serveOwnership(transfers: transfers, leases: leases)
     jobs.serveJobs(in: &calls)
     jobs.serveFiles(in: &calls)
     localLeases.serve(in: &calls, clusterWork)
     clusterWork.serve(in: &calls)
-    maintenance.serve(in: &calls, jobs)
+    nodeMaintenance.serve(in: &calls, jobs)
     handlers.serve(in: &calls)
     webhooks.serve(in: &calls)
-    services.serveFigures(in: &calls)
-    let deployments = DeploymentRecords(services)
-    let code = CodeKeeper(services)
+    core.serveFigures(in: &calls)
+    let deployments = DeploymentRecords(core)
+    let code = CodeKeeper(core)
     calls.serveReleases(deployments, code)
-    router = Router(services, placement, calls, isClustered: isClustered)
+    router = Router(core, placement, calls, isClustered: isClustered)
     switch context.store.kind {
-    case .shared(let store): routing = SharedRouting(services, store, placement, router, jobs)
-    case .embedded: routing = EmbeddedRouting(services, router, jobs)
+    case .shared(let store): routing = SharedRouting(core, store, placement, router, jobs)
+    case .embedded: routing = EmbeddedRouting(core, router, jobs)
     }
     files = ClusterFiles(router, routing, limits: context.settings.fileLimits)
-    membership = Membership(services, router, placement, ownership, faultReports)
-    runners = RunnerControl(services, router, routing, hosting)
-    submissions = JobSubmitter(services, router, routing)
-    lists = JobLists(services, router, routing)
+    membership = Membership(core, router, placement, ownership, faultReports)
+    runners = RunnerControl(core, router, routing, hosting)
+    submissions = JobSubmitter(core, router, routing)
+    lists = JobLists(core, router, routing)
     runControl = RunControl(
       router: router, routing: routing, submissions: submissions, lists: lists, schedules: context.schedules)
-    self.jobs = JobControl(services, router, routing, runControl, submissions)
-    eventLogs = EventLogs(services, router, routing)
+    self.jobs = JobControl(core, router, routing, runControl, submissions)
+    eventLogs = EventLogs(core, router, routing)
     self.leases = WorkerLeases(
-      HolderCalls(services: services, router: router, routing: routing, files: files), localLeases, spool)
-    exports = ClusterExport(services, router, routing, handlers)
-    moves = ClusterMove(services, router, ownership, maintenance, handlers)
-    operations = ClusterMaintenance(services, router, routing, hosting, maintenance, membership)
+      LeaseCalls(core: core, router: router, routing: routing, files: files), localLeases, spool)
+    exports = ClusterExport(core, router, routing, handlers)
+    moves = ClusterMove(core, router, ownership, nodeMaintenance, handlers)
+    maintenance = ClusterMaintenance(core, router, routing, hosting, nodeMaintenance, membership)
     webhookRelay = WebhookRelay(router: router, own: webhooks)
-    survey = ClusterSurvey(services, router, clusterWork)
-    self.services = ServiceControl(services, router)
+    survey = ClusterSurvey(core, router, clusterWork)
+    services = ServiceControl(core, router)
     clusterWorker = ClusterWorker(
       local, view: view, peers: peers, routing: routing, lifecycle: context.lifecycle, on: context.loop)
-    releases = ReleaseControl(services, router, deployments, code, clusterWorker, submissions, self.jobs)
-    problemChecks = ProblemChecks(
-      services, router, hosting, UnservedQueues(services, jobs.reasons, localLeases), membership, context.schedules,
+    releases = ReleaseControl(core, router, deployments, code, clusterWorker, submissions, self.jobs)
+    problems = ProblemMonitor(
+      core, router, hosting, UnservedQueues(core, jobs.reasons, localLeases), membership, context.schedules,
       clusterWorker, spool)
-    workKeeper = WorkKeeper(services, clusterWork, clusterWorker)
+    workKeeper = WorkKeeper(core, clusterWork, clusterWorker)
   }
 
   // MARK: Lifecycle
@@ -226,7 +226,7 @@ public actor RunnerRegistry {
       if (try? await context.loop.sleep(for: limit)) != nil { await ownership.abandonWrites() }
     }
     let peerJobs = Task(executorPreference: context.loop) { await self.clusterWorker.shutDown(within: time) }
-    let (keeper, jobsEnd) = (router.services.serviceKeeper, deadline + context.settings.killGrace)
+    let (keeper, jobsEnd) = (router.core.serviceKeeper, deadline + context.settings.killGrace)
     let workers = Task(executorPreference: context.loop) { await keeper.shutDown(onlyWorkers: true, by: jobsEnd) }
     await placement.stop()
     if let cluster = view.cluster, wasOpen, await !cluster.isClosed, !view.ownership.peers.isEmpty {
@@ -250,7 +250,7 @@ public actor RunnerRegistry {
     if wasOpen, await view.cluster?.isClosed == false { await ownership.handOver() }
     await copies.value
     await context.tasks.cancelAndWait()
-    await maintenance.leave()
+    await nodeMaintenance.leave()
     await view.cluster?.close()
     await ownership.close()
   }
@@ -278,7 +278,7 @@ public actor RunnerRegistry {
   public nonisolated var gate: StartGate { context.gate }
 
   /// The runner settings that were changed at run time.
-  public nonisolated var overrides: RunnerDirectory { context.overrides }
+  public nonisolated var catalog: CatalogDirectory { context.catalog }
 
   /// The schedules of the cluster.
   public nonisolated var schedules: ScheduleDirectory { context.schedules }

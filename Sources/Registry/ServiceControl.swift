@@ -4,15 +4,15 @@ import Gossip
 
 /// Starts this node's services, and collects their status and logs from all nodes.
 package actor ServiceControl: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private nonisolated let router: Router
 
-  init(_ services: NodeServices, _ router: Router) {
-    self.services = services
+  init(_ core: NodeCore, _ router: Router) {
+    self.core = core
     self.router = router
   }
 
-  private nonisolated var serviceKeeper: ServiceKeeper { services.serviceKeeper }
+  private nonisolated var serviceKeeper: ServiceKeeper { core.serviceKeeper }
 
   /// Starts this node's copies. Call it once the node has joined and its API listens.
   package func startServices(logs: ServiceLogs, records: RecordKeeper, workerAccess: any WorkerAccess) async {
@@ -20,7 +20,7 @@ package actor ServiceControl: NodeActor {
       [local, view] runner in
       let queue =
         view.claim(of: runner)?.queueName ?? local.configured[runner]?.queue ?? QueueName(trusted: runner.rawValue)
-      return local.allowedExecutors(of: runner, queue: queue, overrides: local.overrides[runner])
+      return local.allowedExecutors(of: runner, queue: queue, overrides: local.catalog[runner])
     }
     await serviceKeeper.start(factory, keeper: records)
   }
@@ -58,12 +58,12 @@ package actor ServiceControl: NodeActor {
 
   /// See `ServiceKeeper.displaced`.
   package func services(displacedFrom drained: NodeName) async -> [DisplacedService] {
-    await serviceKeeper.displaced(from: drained, among: serviceStatuses(local.overrides.services.all))
+    await serviceKeeper.displaced(from: drained, among: serviceStatuses(local.catalog.services.all))
   }
 
   /// Returns the moves that would spread the services evenly.
   package func spreadingMoves() async -> [ServiceMove] {
-    let movable = local.overrides.services.all.filter(\.isMovable)
+    let movable = local.catalog.services.all.filter(\.isMovable)
     return await serviceKeeper.spreadingMoves(among: serviceStatuses(movable))
   }
 
@@ -97,7 +97,7 @@ package actor ServiceControl: NodeActor {
   /// Returns once the reachable nodes have ended the copies of these services that should no longer run.
   package func waitForServices(_ names: [ServiceName]) async {
     if names.isEmpty { return }
-    _ = await view.ownership.present.concurrentMap { [router, services] node -> Void in
+    _ = await view.ownership.present.concurrentMap { [router, core] node -> Void in
       do {
         try await router.outlastingRestarts { () async throws(SupervisorError) in
           try await router.ask(node, within: nil, "stopping services") {
@@ -105,7 +105,7 @@ package actor ServiceControl: NodeActor {
           }
         }
       } catch {
-        services.logger.warning(
+        core.logger.warning(
           "cannot confirm that services have stopped", metadata: ["node": "\(node)", "reason": "\(error)"])
       }
     }
@@ -134,10 +134,10 @@ package actor ServiceControl: NodeActor {
 
   /// This node's copies, and the output that it has dropped for each service.
   package func localServices() async -> (copies: [CopyReport], dropped: [(service: ServiceName, bytes: Int)]) {
-    let names = local.overrides.services.all.map(\.name)
+    let names = local.catalog.services.all.map(\.name)
     var dropped: [(service: ServiceName, bytes: Int)] = []
     if let logs = await serviceKeeper.logs {
-      for service in local.overrides.services.all {
+      for service in local.catalog.services.all {
         dropped.append((service.name, await logs.droppedBytes(of: service.logName)))
       }
     }

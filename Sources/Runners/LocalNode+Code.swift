@@ -6,12 +6,12 @@ extension LocalNode {
   /// Whether this node has the labels to run a runner's jobs and services, and so prepares its code.
   package nonisolated func preparesCode(of runner: RunnerName) -> Bool {
     let base = configured[runner] ?? RunnerSettings(name: runner, queue: QueueName(trusted: runner.rawValue))
-    return overrides[runner].applied(to: base, withheld: []).nodes.isMet(by: labels[execution.settings.node])
+    return catalog[runner].applied(to: base, withheld: []).nodes.isMet(by: labels[execution.settings.node])
   }
 
   /// Whether this node must leave a runner's jobs to others, because it has not prepared the current release.
   package nonisolated func lacksCode(of runner: RunnerName) -> Bool {
-    guard let deployment = overrides.deployments[runner], let code = deployment.current.code, !trees.isReady(code.tree)
+    guard let deployment = catalog.deployments[runner], let code = deployment.current.code, !trees.isReady(code.tree)
     else { return false }
     // If no node can prepare the current release any more, the migration of its repair must still start.
     guard let next = deployment.next, next.step == .migrating, let repair = next.release.code else { return true }
@@ -19,6 +19,6 @@ extension LocalNode {
   }
 
   package nonisolated var unpreparedRunners: [RunnerName] {
-    overrides.deployments.all.map(\.runner).filter { lacksCode(of: $0) && preparesCode(of: $0) }
+    catalog.deployments.all.map(\.runner).filter { lacksCode(of: $0) && preparesCode(of: $0) }
   }
 }

@@ -14,7 +14,7 @@ package actor LocalNode {
   package nonisolated let rates: RateLedger
   package nonisolated let uniqueKeys: UniqueKeys
   package nonisolated let callers: CallerLimits
-  package nonisolated let overrides: RunnerDirectory
+  package nonisolated let catalog: CatalogDirectory
   package nonisolated let labels: LabelDirectory
   package nonisolated let runNotes: RunNotes
   package nonisolated let measurements: JobMeasurements
@@ -59,7 +59,7 @@ package actor LocalNode {
     rates = context.rates
     uniqueKeys = context.uniqueKeys
     callers = context.callers
-    overrides = context.overrides
+    catalog = context.catalog
     labels = context.labels
     runNotes = context.schedules.runNotes
     measurements = context.measurements
@@ -147,7 +147,7 @@ package actor LocalNode {
 
   /// Returns a runner's effective settings, with overrides applied and its requirements checked against this node.
   private func effective(_ settings: RunnerSettings) -> RunnerSettings {
-    var settings = overrides[settings.name].applied(to: settings, withheld: execution.executors.withheld)
+    var settings = catalog[settings.name].applied(to: settings, withheld: execution.executors.withheld)
     // Remote workers can execute the jobs that are too large for this node.
     if settings.workers == .local || settings.workers == .cluster { settings.nodes.size = settings.resources }
     settings.isMisplaced = !settings.nodes.isMet(by: labels[node])
@@ -178,7 +178,7 @@ package actor LocalNode {
     logger.info(
       "runner adjusted",
       metadata: [
-        "runner": "\(name)", "concurrency": "\(settings.concurrency)", "paused": "\(overrides[name].isPaused)",
+        "runner": "\(name)", "concurrency": "\(settings.concurrency)", "paused": "\(catalog[name].isPaused)",
       ])
   }
 
@@ -186,8 +186,8 @@ package actor LocalNode {
   package func effectiveSettings(of name: RunnerName) throws(SupervisorError) -> RunnerOverrides {
     // The runner gets a change in a task of its own, which the response to that change can overtake.
     let base = settings(for: name, queue: try runner(name).queue.name)
-    let current = overrides[name].applied(to: base, withheld: execution.executors.withheld)
-    return RunnerOverrides(current, isPaused: overrides[name].isPaused)
+    let current = catalog[name].applied(to: base, withheld: execution.executors.withheld)
+    return RunnerOverrides(current, isPaused: catalog[name].isPaused)
   }
 
   /// Validates a job against its runner's settings, including those changed at run time.
@@ -199,7 +199,7 @@ package actor LocalNode {
 
   /// Returns an instance of a runner that takes no jobs from any queue.
   package nonisolated func unhostedRunner(_ entry: RegisteredRunner, with planned: RunnerOverrides? = nil) -> Runner {
-    let settings = (planned ?? overrides[entry.name]).applied(
+    let settings = (planned ?? catalog[entry.name]).applied(
       to: settings(for: entry.name, queue: entry.queue), withheld: execution.executors.withheld)
     return makeRunner(settings, queue: makeQueue(entry.queue), isStopped: entry.isStopped, epoch: entry.epoch)
   }
@@ -220,7 +220,7 @@ package actor LocalNode {
     Runner(
       settings, queue: queue, isStopped: isStopped, epoch: epoch, store: store, execution: execution, held: held,
       gate: gate, dependencies: dependencies, ends: ends, uniqueKeys: uniqueKeys, callers: callers,
-      overrides: overrides, events: events, lifecycle: lifecycle, measurements: measurements, tasks: tasks, loop: loop,
+      catalog: catalog, events: events, lifecycle: lifecycle, measurements: measurements, tasks: tasks, loop: loop,
       logger: logger)
   }
 

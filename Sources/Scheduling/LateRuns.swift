@@ -163,7 +163,7 @@ actor LateRuns {
 
   /// Whether the schedule's jobs wait because of a pause or for one of its runs, which `OverdueRuns` reports.
   private func isExcused(_ schedule: Schedule, _ runner: Runner) async -> Bool {
-    if schedule.isPaused || registry.overrides.isHeld || registry.overrides[runner.name].isPaused { return true }
+    if schedule.isPaused || registry.catalog.isHeld || registry.catalog[runner.name].isPaused { return true }
     guard await runner.state == .running else { return true }
     var running: [JobID] = await Array(runner.queue.elsewhere.values.joined())
     for other in await Array(registry.local.runners.values) where other.queue === runner.queue {

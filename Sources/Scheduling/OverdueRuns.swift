@@ -11,7 +11,7 @@ struct OverdueRuns: Sendable {
   /// - Parameter latest: the schedule's latest jobs, newest first.
   mutating func update(_ schedule: Schedule, latest: [JobSummary], _ registry: RunnerRegistry) async throws {
     let now = registry.scheduleTime
-    if schedule.isPaused || registry.overrides.isHeld || schedule.runners.contains(where: registry.isSuspended) {
+    if schedule.isPaused || registry.catalog.isHeld || schedule.runners.contains(where: registry.isSuspended) {
       pausedAt = now
     }
     guard oldest != nil || findings != .init() || mayBeOverdue(schedule, latest, at: now) else { return }

@@ -141,7 +141,7 @@ actor PendingRuns {
   private func advance(_ pending: [Pending]) async -> SupervisorError? {
     let now = ContinuousClock.now
     firstSeen = Dictionary(pending.map { ($0.id, firstSeen[$0.id] ?? now) }) { $1 }
-    if registry.overrides.isHeld { return nil }
+    if registry.catalog.isHeld { return nil }
     var (due, served): ([(run: Pending, serial: ScheduleName?)], Set<ScheduleName>) = ([], [])
     // The ids of a schedule's runs sort by time.
     for run in Dictionary(pending.map { ($0.id, $0) }, uniquingKeysWith: { $1 }).values.sorted(by: { $0.id < $1.id }) {

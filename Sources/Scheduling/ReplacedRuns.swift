@@ -39,7 +39,7 @@ struct ReplacedRuns: Sendable {
   }
 
   private func occasions() -> [ScheduleName: Occasion] {
-    if registry.overrides.isHeld { return [:] }
+    if registry.catalog.isHeld { return [:] }
     let (peers, now) = (Set(registry.view.ownership.peers), registry.scheduleTime)
     var found: [ScheduleName: Occasion] = [:]
     for entry in registry.schedules.all where entry.schedule.overlap == .replace {

@@ -30,7 +30,7 @@ extension RunnerRegistry {
   package func problem(of schedule: Schedule) async -> String? {
     guard !schedule.isPaused else { return nil }
     if let template = schedule.template {
-      if let problem = template.problem(with: overrides.templates[template.name]) { return problem }
+      if let problem = template.problem(with: catalog.templates[template.name]) { return problem }
       for name in schedule.runners where view.claim(of: name) == nil { return "runner \"\(name)\" does not exist" }
     }
     let name = schedule.job.runner
@@ -56,17 +56,17 @@ extension RunnerRegistry {
   package func earlyWarning(about schedule: Schedule) async -> String? {
     let name = schedule.job.runner
     guard schedule.template == nil, let queue = queue(of: name) else { return nil }
-    if let warning = await missingExecutor(of: schedule.job, queue: queue, overrides: overrides[name]) {
+    if let warning = await missingExecutor(of: schedule.job, queue: queue, overrides: catalog[name]) {
       return warning
     }
     guard !isOwner(of: name), await problem(of: schedule) == nil else { return nil }
-    let reason = await problem(of: schedule.job, queue: queue, overrides: overrides[name])
+    let reason = await problem(of: schedule.job, queue: queue, overrides: catalog[name])
     return reason.map { "could not run on this node: \($0)" }
   }
 
   /// The ways in which a schedule that creates jobs may still not do what its author expects.
   package nonisolated func warnings(about schedule: Schedule) -> [String] {
-    var warnings = overrides.isHeld ? [RestoreHold.notice] : []
+    var warnings = catalog.isHeld ? [RestoreHold.notice] : []
     if case .cron(let cron, _) = schedule.timing, let warning = cron.warning { warnings.append(warning) }
     warnings += ScriptWarnings.about(schedule.job)
     let notes = schedules.notes(of: schedule.name)
@@ -82,7 +82,7 @@ extension RunnerRegistry {
 
   /// Whether a runner is stopped or paused.
   nonisolated func isSuspended(_ runner: RunnerName) -> Bool {
-    view.claim(of: runner)?.state == .stopped || overrides.all[runner]?.isPaused == true
+    view.claim(of: runner)?.state == .stopped || catalog.all[runner]?.isPaused == true
   }
 
   /// Stops a job of this runner, and its steps on any runner.

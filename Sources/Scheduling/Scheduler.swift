@@ -89,7 +89,7 @@ public actor Scheduler {
   /// Starts the firings that are due.
   /// - Returns: how long to sleep before the next check.
   private func fireDue() -> Duration {
-    if registry.overrides.isHeld { return Self.longestSleep }
+    if registry.catalog.isHeld { return Self.longestSleep }
     forgetCompletedFailures()
     let now = registry.store.time.now
     let second = now.milliseconds / 1000
@@ -255,7 +255,7 @@ public actor Scheduler {
   /// - Returns: `false` if the schedule or its owner has changed meanwhile.
   private func waitForTurn(_ schedule: Schedule, after formerTime: Int64) async throws -> Bool {
     if schedule.template?.hasSteps == true { return true }
-    let job = try? await schedule.run(at: formerTime, of: registry.overrides.templates).root
+    let job = try? await schedule.run(at: formerTime, of: registry.catalog.templates).root
     guard let limit = job?.options?.limit, limit.concurrency > 1 else { return true }
     while try await !registry.unfinishedRuns(of: schedule, including: formerTime).isEmpty {
       try await registry.loop.sleep(for: .milliseconds(500))
@@ -287,7 +287,7 @@ public actor Scheduler {
     async throws -> FiringOutcome
   {
     let run: TemplateRun
-    do { run = try await schedule.run(at: time, of: registry.overrides.templates) } catch {
+    do { run = try await schedule.run(at: time, of: registry.catalog.templates) } catch {
       // `apply` writes a template shortly before its schedules. `ScheduleMonitor` reports a lasting mismatch.
       guard registry.scheduleTime - time < Self.mismatchSeconds else { return .refused }
       throw SupervisorError.nodeUnavailable(nil, CatalogWriters.reason(for: error))

@@ -85,7 +85,7 @@ struct StoredRuns: Sendable {
         return error == .store(.notFound(run)) ? run : nil
       }
     }
-    for case let run? in over where !registry.overrides.isHeld {
+    for case let run? in over where !registry.catalog.isHeld {
       let since = known[run] ?? .now
       guard .now - since > Self.orphanTime else {
         orphans[run] = since

@@ -102,7 +102,7 @@ extension ServiceKeeper {
   /// - Parameter announced: the subjects of the problems that webhooks know, perhaps from before this node restarted.
   package func problems(announced: [Problem.Kind: Set<String>]) async -> [Problem] {
     var problems: [Problem] = []
-    for service in directory.all where service.shouldRun && service.count > 0 && !local.overrides.isHeld {
+    for service in directory.all where service.shouldRun && service.count > 0 && !local.catalog.isHeld {
       var found: [(kind: Problem.Kind, cause: String, remedy: String)] = []
       let halt = await records?.rollout(of: service).halt
       if let halt { found.append((.serviceHalted, halt.cause, "correct the service, or retry with `service restart`")) }

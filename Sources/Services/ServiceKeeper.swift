@@ -45,7 +45,7 @@ package actor ServiceKeeper {
     self.logger = logger
   }
 
-  var directory: ServiceDirectory { local.overrides.services }
+  var directory: ServiceDirectory { local.catalog.services }
   package var logs: ServiceLogs? { factory?.logs }
 
   // MARK: Lifecycle

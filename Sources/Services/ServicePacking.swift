@@ -9,7 +9,7 @@ package struct ServicePacking {
   init() {}
 
   package init(ownership: Ownership, local: LocalNode) {
-    for service in local.overrides.services.bySeniority where !service.current.program.resources.isEmpty {
+    for service in local.catalog.services.bySeniority where !service.current.program.resources.isEmpty {
       earlier[service.name] = held
       for node in ServiceSites(service, ownership: ownership, local: local, held: held).nodes {
         for _ in 0..<service.count {

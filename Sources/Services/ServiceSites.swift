@@ -16,12 +16,12 @@ struct ServiceSites {
   ) {
     guard service.shouldRun, service.count > 0 else { return }
     let runner = service.runner
-    guard !local.overrides.isHeld, let claim = ownership.claims[runner] else {
-      obstacle = local.overrides.isHeld ? RestoreHold.notice : "runner \(runner) does not exist"
+    guard !local.catalog.isHeld, let claim = ownership.claims[runner] else {
+      obstacle = local.catalog.isHeld ? RestoreHold.notice : "runner \(runner) does not exist"
       return
     }
     let withheld = local.execution.executors.withheld
-    let settings = local.overrides[runner].applied(
+    let settings = local.catalog[runner].applied(
       to: local.settings(for: runner, queue: claim.queueName), withheld: withheld)
     let executor = service.current.program.job.executor
     guard settings.executors?.contains(executor) ?? !withheld.contains(executor) else {
@@ -45,7 +45,7 @@ struct ServiceSites {
     if service.nodes == .all {
       nodes = fitting(copies: [])
     } else {
-      let (owner, directory) = (heir ?? claim.ownerName, local.overrides.services)
+      let (owner, directory) = (heir ?? claim.ownerName, local.catalog.services)
       // The owner of a cluster runner need not have its labels.
       placement = ServicePlacement(
         runner: runner, epoch: heir == nil ? claim.epoch : claim.epoch + 1,
@@ -79,7 +79,7 @@ struct ServiceSites {
     }
     let large = nodes.filter { size.fits(in: local.labels[$0].resources) }
     // A change that fits nowhere must halt at its first copy, and not stop them all.
-    guard large.isEmpty, let previous = service.previous, !local.overrides.services.isSettled(service) else {
+    guard large.isEmpty, let previous = service.previous, !local.catalog.services.isSettled(service) else {
       return large
     }
     return nodes.filter { previous.program.resources.fits(in: local.labels[$0].resources) }

@@ -18,8 +18,8 @@ struct RateImport {
     var rates: [RunnerName: StartRate] = [:]
     for runner in registered { queues[runner.name] = runner.queue }
     for runner in configured { (queues[runner.name], rates[runner.name]) = (runner.queue, runner.rate) }
-    let directory = RunnerDirectory()
-    for record in records where record.kind == RunnerDirectory.kind { directory.learn(record) }
+    let directory = CatalogDirectory()
+    for record in records where record.kind == CatalogDirectory.kind { directory.learn(record) }
     for (runner, queue) in queues {
       guard let rate = directory[runner].rate ?? rates[runner] else { continue }
       runnerLimits[queue, default: []].append((.runner(runner), rate))

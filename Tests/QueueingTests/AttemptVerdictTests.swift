@@ -9,7 +9,7 @@ struct AttemptVerdictTests {
   private static let node = NodeName(trusted: "n")
   private static let worker = JobLease(number: 1, seconds: 60, worker: WorkerName(trusted: "w"))
   private static let peer = JobLease(
-    number: 1, seconds: 60, holder: NodeRun(node: node, address: "127.0.0.1:1", number: 1))
+    number: 1, seconds: 60, peer: NodeRun(node: node, address: "127.0.0.1:1", number: 1))
   private let success = AttemptEnd.finished(WorkOutcome(.success("done")))
 
   /// Returns the result of a job that ends while a stop is pending.

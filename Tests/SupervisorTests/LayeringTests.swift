@@ -10,7 +10,7 @@ struct LayeringTests {
     try expect(target, lacks: forbidden)
   }
 
-  @Test func `the catalog imports no API, registry, queue or execution code`() throws {
+  @Test func `the writers imports no API, registry, queue or execution code`() throws {
     try expect("Catalog", lacks: ["SupervisorAPI", "Supervisor", "Runners", "Queueing", "Execution", "HTTPServer"])
   }
 

@@ -177,18 +177,18 @@ import Testing
 
     let transfer = TransferID(trusted: "0123456789abcdef0123456789abcdef")
     let activity = GiverActivity(running: [id], hasBacklog: true)
-    let release = ReleaseRequest(
+    let release = TransferRequest(
       runner: runner, epoch: 9, receiver: other, acknowledged: [transfer], refused: [id], known: activity)
     try await node.call(Calls.receive, (runner, epoch: 4, from: other))
     var started = record
     (started.status, started.lease) = (.running, JobLease(number: 7, seconds: 60, worker: WorkerName(trusted: "w")))
     let leasedOffer = LeasedOffer(
       transfer: transfer, record: started, history: "h", pieces: [], artifacts: "set", milliseconds: 5)
-    try await peer.returning(LeaseRelease(leased: [leasedOffer], waiting: .empty)) {
-      try await node.call(Calls.releaseWithLeases, release)
+    try await peer.returning(TransferOffer(leased: [leasedOffer], waiting: .empty)) {
+      try await node.call(Calls.transfer, release)
     }
-    let waiting = Release(offers: [OfferedJob(transfer: transfer, record: record)], activity: activity)
-    try await peer.returning(LeaseRelease(waiting: waiting)) { try await node.call(Calls.releaseWithLeases, release) }
+    let waiting = TransferBatch(offers: [OfferedJob(transfer: transfer, record: record)], activity: activity)
+    try await peer.returning(TransferOffer(waiting: waiting)) { try await node.call(Calls.transfer, release) }
     try await peer.returning(true) { try await node.call(Calls.isStopping) }
     try await peer.returning([true]) { try await node.call(Calls.claim, [transfer]) }
     try await node.call(Calls.confirm, [transfer])

@@ -5,7 +5,7 @@ import JobModel
 // Plans the releases of runners, and what follows from them for services.
 
 extension ApplyPlan {
-  private var host: any CatalogHost { catalog.releases.host }
+  private var host: any CatalogHost { writers.releases.host }
 
   var continuesDeployment: Bool { request.tokens != nil }
   /// Whether the changes that follow the services are left to a later call.
@@ -19,13 +19,13 @@ extension ApplyPlan {
 
   mutating func planRelease(of value: RunnerDefinition, isNew: Bool) async throws {
     let runner = value.runner
-    var known = (isNew ? nil : host.overrides.deployments[runner]) ?? Deployment(of: runner)
+    var known = (isNew ? nil : host.catalog.deployments[runner]) ?? Deployment(of: runner)
     // This node may not have heard of the latest step yet.
     if request.tokens?[runner] != nil, !isNew { known = try await host.changeDeployment(of: runner) { _ in } }
     try releases.add(value.release, over: known, tokens: request.tokens)
     guard releases.changes(runner) else { return }
-    try catalog.releases.authorize(runner, access)
-    guard !continuesDeployment, let reason = catalog.releases.missingSecret(of: value.release, runner) else { return }
+    try writers.releases.authorize(runner, access)
+    guard !continuesDeployment, let reason = writers.releases.missingSecret(of: value.release, runner) else { return }
     // Only an existing runner can have secrets.
     guard isNew else { throw ReleaseWriter.refusal(runner, reason) }
     if value.release.code == nil { warnings.append("runner \(runner) \(reason), or its jobs fail") }
@@ -48,7 +48,7 @@ extension ApplyPlan {
     // A service that is about to be pruned may not work with the new code.
     let others = (request.definitions[noun] ?? []) + (request.leftovers == .prune ? leftovers[noun] ?? [] : [])
     let excluded = Set(others.map { $0.key })
-    return host.overrides.services.all.compactMap { present in
+    return host.catalog.services.all.compactMap { present in
       guard releases.changes(present.runner), !excluded.contains(present.key),
         let release = releases.wanted[present.runner],
         let changed = present.following(release, isSettled: true)
@@ -62,7 +62,7 @@ extension ApplyPlan {
 
   func passOnReleases(_ batch: Batch) async throws {
     for (runner, changes) in Dictionary(grouping: batch.changes, by: { $0.value.runners[0] }) {
-      try await catalog.services.setRelease(releases.wanted[runner] ?? .empty, of: changes.map(\.name))
+      try await writers.services.setRelease(releases.wanted[runner] ?? .empty, of: changes.map(\.name))
     }
   }
 }

@@ -27,21 +27,21 @@ package struct ApplyPlan: Sendable {
   private(set) var users: [RunnerName: String] = [:]
   package internal(set) var releases = ReleasePlan()
   let request: ApplyRequest
-  let catalog: CatalogWriters
+  let writers: CatalogWriters
   let access: any CatalogAccess
   /// By noun and name: the stored definitions, overlaid with the wanted ones.
   private var outcomes: [String: [ExactText: any Definition]] = [:]
   /// By noun: what was applied under this name and is no longer wanted.
   private(set) var leftovers: [String: [any Definition]] = [:]
 
-  package init(_ request: ApplyRequest, _ catalog: CatalogWriters, _ access: any CatalogAccess) async throws {
-    (self.request, self.catalog, self.access) = (request, catalog, access)
-    for kind in DefinitionKind.all { try await planWanted(kind, kind.writer(catalog)) }
+  package init(_ request: ApplyRequest, _ writers: CatalogWriters, _ access: any CatalogAccess) async throws {
+    (self.request, self.writers, self.access) = (request, writers, access)
+    for kind in DefinitionKind.all { try await planWanted(kind, kind.writer(writers)) }
     add(followingServices(), of: .service, followingServices: false)
     for kind in DefinitionKind.all.reversed() {
       switch request.leftovers {
-      case .prune: try await planDeletions(kind, kind.writer(catalog))
-      case .disown: try planDisowning(kind, kind.writer(catalog))
+      case .prune: try await planDeletions(kind, kind.writer(writers))
+      case .disown: try planDisowning(kind, kind.writer(writers))
       case .keep:
         for value in leftovers[kind.noun] ?? [] where value.runners.allSatisfy(access.allows) {
           warnings.append("\(kind.noun) \(value.key.rawValue) is no longer in the file; it remains until it is pruned")
@@ -53,7 +53,7 @@ package struct ApplyPlan: Sendable {
     }
     try await checkScheduledTemplates()
     let runners = outcomes[DefinitionKind.runner.noun]?.values.compactMap { $0 as? RunnerDefinition } ?? []
-    try catalog.runners.requireEqualSizes(runners, in: Set(changedRunners.map(\.queue)))
+    try writers.runners.requireEqualSizes(runners, in: Set(changedRunners.map(\.queue)))
     try checkReleases(of: runners, changedQueues: Set(changedRunners.map(\.queue)))
   }
 
@@ -61,7 +61,7 @@ package struct ApplyPlan: Sendable {
 
   /// Checks the schedules that remain, whoever has defined them, against the templates that change.
   private func checkScheduledTemplates() async throws(JSONRPCError) {
-    var pacer = Pacer(on: catalog.schedules.host.loop)
+    var pacer = Pacer(on: writers.schedules.host.loop)
     let changed = Set(changes.filter { $0.noun == DefinitionKind.template.noun && $0.before != nil }.map(\.name))
     let schedules = outcomes[DefinitionKind.schedule.noun, default: [:]].values.compactMap { $0 as? Schedule }
     for schedule in schedules.sorted(by: { $0.name < $1.name }) {
@@ -82,7 +82,7 @@ package struct ApplyPlan: Sendable {
     let stored = await writer.stored()
     var all = Dictionary(stored.map { ($0.key, $0) }) { $1 }
     var (changes, skipped): ([Change], [ExactText]) = ([], [])
-    var pacer = Pacer(on: catalog.schedules.host.loop)
+    var pacer = Pacer(on: writers.schedules.host.loop)
     for case let parsed as Writer.Value in request.definitions[kind.noun] ?? [] {
       await pacer.pace()
       let value = writer.completed(parsed, over: all[parsed.key], in: self)
@@ -93,7 +93,7 @@ package struct ApplyPlan: Sendable {
         throw kind.conflict(name, "exists for another runner")
       }
       if configured.contains(name) { throw kind.conflict(name, "is defined in a node's configuration") }
-      let former = await kind.owner(of: name, catalog)
+      let former = await kind.owner(of: name, writers)
       if present != nil, let former, former != request.owner, former != request.adopted {
         throw JSONRPCError.conflict(
           "The \(kind.noun) \"\(name.rawValue)\" was applied under the name \"\(former)\"; adopt it from that name, "
@@ -132,7 +132,7 @@ package struct ApplyPlan: Sendable {
     guard let wanted = request.definitions[kind.noun] else { return }
     let kept = configured.union(wanted.map { $0.key })
     for value in stored where !kept.contains(value.key) {
-      if await kind.owner(of: value.key, catalog) == request.owner { leftovers[kind.noun, default: []].append(value) }
+      if await kind.owner(of: value.key, writers) == request.owner { leftovers[kind.noun, default: []].append(value) }
     }
   }
 
@@ -141,7 +141,7 @@ package struct ApplyPlan: Sendable {
       guard let runner: RunnerDefinition = value as? RunnerDefinition ?? outcome(.runner, ExactText(name)) else {
         return nil
       }
-      let settings = catalog.schedules.host.settings(
+      let settings = writers.schedules.host.settings(
         of: runner.runner, queue: runner.queue, overrides: runner.overrides)
       return JSONObject(members: RunnerOverrides(settings, isPaused: false).members + runner.release.members.members)
     })
@@ -164,7 +164,7 @@ package struct ApplyPlan: Sendable {
     }
     for (value, (rest, secrets)) in zip(values, checks) {
       if rest != nil, let runner = value as? RunnerDefinition, !runner.release.isEmpty {
-        try catalog.releases.authorize(runner.runner, access)
+        try writers.releases.authorize(runner.runner, access)
         releases.clearsRelease = true
       }
       if rest != nil {
@@ -213,7 +213,7 @@ package struct ApplyPlan: Sendable {
     if batch.changes[0].followsRunner { return try await passOnReleases(batch) }
     let (kind, owner) = (batch.kind, batch.changes[0].owner)
     let planned = Dictionary(batch.changes.map { ($0.name, $0) }) { $1 }
-    try await catalog.records.change([kind.ownerRecord], each: batch.changes.map(\.name)) {
+    try await writers.records.change([kind.ownerRecord], each: batch.changes.map(\.name)) {
       (subject, known, _) throws(JSONRPCError) in
       let present = known?.text.map { ApplyRequest.Owner(trusted: $0) }
       if present == owner { return nil }
@@ -223,7 +223,7 @@ package struct ApplyPlan: Sendable {
       return owner.map { .set(body: Array($0.rawValue.utf8)) } ?? .remove(body: [])
     }
     if owner == nil { return }
-    try await write(batch.changes, kind.writer(catalog))
+    try await write(batch.changes, kind.writer(writers))
   }
 
   private func write<Writer: DefinitionWriter>(_ changes: [Change], _ writer: Writer) async throws {

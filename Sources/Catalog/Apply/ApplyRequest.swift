@@ -32,7 +32,7 @@ package struct ApplyRequest: Sendable {
 
   static let maximumEntries = 2000
 
-  package init(_ params: Params, _ catalog: CatalogWriters) throws {
+  package init(_ params: Params, _ writers: CatalogWriters) throws {
     owner = try params.name("name")
     adopted = try params.optionalName("adopt")
     let (prunes, disowns) = (try params.bool("prune", default: false), try params.bool("disown", default: false))
@@ -47,7 +47,7 @@ package struct ApplyRequest: Sendable {
       tokens = [:]
       for name in given.object.keys { tokens?[RunnerName(trusted: name)] = try given.string(name) }
     }
-    let now = catalog.schedules.host.scheduleTime
+    let now = writers.schedules.host.scheduleTime
     for kind in DefinitionKind.all where kind.isKnownToAllClients || params.optional(kind.list) != nil {
       definitions[kind.noun] = try Self.entries(of: kind, in: params).map { try kind.parse($0, now) }
     }

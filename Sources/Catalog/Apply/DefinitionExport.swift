@@ -20,11 +20,11 @@ package struct DefinitionExport: Sendable {
   package var ownerNames: [String] { owners.sorted().map(\.rawValue) }
 
   /// - Parameter params: has the owner in `name`; without it, the definitions that no file owns are selected.
-  package init(_ params: Params, _ catalog: CatalogWriters, _ access: any CatalogAccess) async throws {
+  package init(_ params: Params, _ writers: CatalogWriters, _ access: any CatalogAccess) async throws {
     owner = try params.optionalName("name")
-    try await catalog.schedules.host.requireReady()
+    try await writers.schedules.host.requireReady()
     var all: [any Definition] = []
-    for kind in DefinitionKind.all { all += try await add(kind, kind.writer(catalog), catalog, access) }
+    for kind in DefinitionKind.all { all += try await add(kind, kind.writer(writers), writers, access) }
     if let owner, !owners.contains(owner) {
       let others = owners.isEmpty ? "" : "; the names in use are \(ownerNames.prefix(20).joined(separator: ", "))"
       throw JSONRPCError(
@@ -39,8 +39,8 @@ package struct DefinitionExport: Sendable {
         "an application has created the \(DefinitionKind.schedule.naming(ofApplications)); remove such entries from the "
           + "file, or it takes them from the application on a new cluster")
     }
-    warnings += await Self.warnings(aboutRunnersOf: all, catalog.schedules.host)
-    warnings += await Self.refusals(among: all.compactMap { $0 as? Schedule }, catalog.schedules.host)
+    warnings += await Self.warnings(aboutRunnersOf: all, writers.schedules.host)
+    warnings += await Self.refusals(among: all.compactMap { $0 as? Schedule }, writers.schedules.host)
   }
 
   /// Includes the runners that the definitions only use.
@@ -48,7 +48,7 @@ package struct DefinitionExport: Sendable {
     var found: [String] = []
     for name in Set(values.flatMap { $0.runners }).sorted() {
       // The hold after a restore pauses every runner.
-      let isPaused = host.overrides[name].isPaused && !host.overrides.isHeld
+      let isPaused = host.catalog[name].isPaused && !host.catalog.isHeld
       guard let state = await host.isStopped(runner: name) ? "stopped" : isPaused ? "paused" : nil else { continue }
       found.append("runner \(name) is \(state), but would run jobs on a new cluster")
     }
@@ -61,7 +61,7 @@ package struct DefinitionExport: Sendable {
     for schedule in schedules where schedule.template == nil {
       await pacer.pace()
       guard let queue = host.queue(of: schedule.runner) else { continue }
-      let runner = RunnerDefinition(runner: schedule.runner, queue: queue, overrides: host.overrides[schedule.runner])
+      let runner = RunnerDefinition(runner: schedule.runner, queue: queue, overrides: host.catalog[schedule.runner])
       do throws(JSONRPCError) {
         _ = try await DefinitionKind.schedule.doubts(about: schedule.job, of: schedule.key, on: runner, host)
       } catch {
@@ -72,14 +72,14 @@ package struct DefinitionExport: Sendable {
   }
 
   private mutating func add<Writer: DefinitionWriter>(
-    _ kind: DefinitionKind, _ writer: Writer, _ catalog: CatalogWriters, _ access: any CatalogAccess
+    _ kind: DefinitionKind, _ writer: Writer, _ writers: CatalogWriters, _ access: any CatalogAccess
   ) async throws -> [any Definition] {
     let (stored, configured) = (await writer.stored(), Set(try await writer.configured()))
     var (values, entries): ([any Definition], [JSON]) = ([], [])
-    var pacer = Pacer(on: catalog.schedules.host.loop)
+    var pacer = Pacer(on: writers.schedules.host.loop)
     for value in stored where !configured.contains(value.key) {
       await pacer.pace()
-      let (applied, isVisible) = (await kind.owner(of: value.key, catalog), value.runners.allSatisfy(access.allows))
+      let (applied, isVisible) = (await kind.owner(of: value.key, writers), value.runners.allSatisfy(access.allows))
       if let applied, isVisible { owners.insert(applied) }
       guard applied == owner else { continue }
       // The runner `default` of the configuration, as long as nothing overrides it.
@@ -90,7 +90,7 @@ package struct DefinitionExport: Sendable {
       values.append(value)
       entries.append(try Self.entry(of: value, kind, access))
     }
-    try await requireReadable(kind, besides: Set(stored.map(\.key)), catalog)
+    try await requireReadable(kind, besides: Set(stored.map(\.key)), writers)
     guard entries.count <= ApplyRequest.maximumEntries else {
       throw JSONRPCError.wrongState(
         "There are more \(kind.list) than the \(ApplyRequest.maximumEntries) that one file may have", data: [:])
@@ -99,11 +99,11 @@ package struct DefinitionExport: Sendable {
     return values
   }
 
-  private func requireReadable(_ kind: DefinitionKind, besides known: Set<ExactText>, _ catalog: CatalogWriters)
+  private func requireReadable(_ kind: DefinitionKind, besides known: Set<ExactText>, _ writers: CatalogWriters)
     async throws
   {
-    for record in await catalog.records.keeper?.records ?? [] where record.kind == kind.record && !record.isRemoved {
-      guard !known.contains(record.name), await kind.owner(of: record.name, catalog) == owner else { continue }
+    for record in await writers.records.keeper?.records ?? [] where record.kind == kind.record && !record.isRemoved {
+      guard !known.contains(record.name), await kind.owner(of: record.name, writers) == owner else { continue }
       throw JSONRPCError.wrongState("This node cannot read a stored \(kind.noun); `cluster status` names it", data: [:])
     }
   }

@@ -80,8 +80,8 @@ package struct DefinitionKind: Sendable {
   }
 
   /// The name under which a definition was applied.
-  func owner(of name: ExactText, _ catalog: CatalogWriters) async -> ApplyRequest.Owner? {
-    await catalog.records.keeper?.record(ownerRecord, name.rawValue)?.text.map { ApplyRequest.Owner(trusted: $0) }
+  func owner(of name: ExactText, _ writers: CatalogWriters) async -> ApplyRequest.Owner? {
+    await writers.records.keeper?.record(ownerRecord, name.rawValue)?.text.map { ApplyRequest.Owner(trusted: $0) }
   }
 
   /// - Parameter reason: completes `The runner "NAME" …`.

@@ -81,7 +81,7 @@ struct TenureWriter: Sendable {
 
   /// The runner's own subject, followed by those of the templates through which keys reach it.
   func subjects(of runner: RunnerName) -> [Record.Subject] {
-    let templates = host.overrides.templates.all.filter { $0.runners.contains(runner) }
+    let templates = host.catalog.templates.all.filter { $0.runners.contains(runner) }
     return [Tenure.subject(of: runner)] + templates.map { Tenure.subject(of: $0.name) }
   }
 
@@ -128,7 +128,7 @@ struct TenureWriter: Sendable {
   func creationTime(templates: [TemplateName], runners: [RunnerName]) async -> Timestamp {
     let subjects = templates.map { Tenure.subject(of: $0) } + runners.map { Tenure.subject(of: $0) }
     var times = subjects.map { keys.tenure(of: $0).start }
-    for runner in Set(runners + templates.flatMap { host.overrides.templates[$0]?.runners ?? [] }) {
+    for runner in Set(runners + templates.flatMap { host.catalog.templates[$0]?.runners ?? [] }) {
       times.append(await vacancy(of: runner))
     }
     return Timestamp(milliseconds: times.reduce(Timestamp.now.milliseconds) { max($0, $1 + 1) })

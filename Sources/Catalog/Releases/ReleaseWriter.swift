@@ -8,7 +8,7 @@ package struct ReleaseWriter: Sendable {
   let services: ServiceWriter
   let secrets: SecretWriter
 
-  private var directory: DeploymentDirectory { host.overrides.deployments }
+  private var directory: DeploymentDirectory { host.catalog.deployments }
 
   /// Whether a call of `runner.update` concerns the runner's release.
   package func isChanged(by params: Params, of runner: RunnerName, resets: Bool) -> Bool {
@@ -60,14 +60,14 @@ package struct ReleaseWriter: Sendable {
     async throws
   {
     let current = try await host.changeDeployment(of: runner, edit).current
-    try await services.setRelease(current, of: host.overrides.services.services(of: runner).map(\.key))
+    try await services.setRelease(current, of: host.catalog.services.services(of: runner).map(\.key))
   }
 
   /// A variable can make any program of the runner run other code, with that program's rights.
   package func authorize(_ runner: RunnerName, _ access: any CatalogAccess) throws(JSONRPCError) {
     try access.require(runner)
     try access.requireAllCallers()
-    for service in host.overrides.services.services(of: runner) { try services.authorize(service, access) }
+    for service in host.catalog.services.services(of: runner) { try services.authorize(service, access) }
   }
 
   /// Continues the runner's name, if the release needs a secret that does not exist.

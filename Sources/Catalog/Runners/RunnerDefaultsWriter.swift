@@ -25,13 +25,13 @@ package struct RunnerDefaultsWriter: Sendable {
       if text.utf8.elementsEqual(current.utf8) { return nil }
       return text.isEmpty ? .remove(body: []) : .set(body: Array(text.utf8))
     }
-    guard host.overrides.defaults.isEmpty else { return }
+    guard host.catalog.defaults.isEmpty else { return }
     try await records.remove([.runnerDefaultsOwner], each: [ExactText(RunnerDefaults.name)])
   }
 }
 
 extension RunnerDefaultsWriter: DefinitionWriter {
-  func stored() async -> [RunnerDefaults] { [host.overrides.defaults].filter { !$0.isEmpty } }
+  func stored() async -> [RunnerDefaults] { [host.catalog.defaults].filter { !$0.isEmpty } }
   func configured() async throws -> [ExactText] { [] }
   func authorize(_ value: RunnerDefaults, _ access: any CatalogAccess) throws {}
 

@@ -38,8 +38,8 @@ extension RunnerWriter: DefinitionWriter {
     await host.list.compactMap { name in
       host.queue(of: name).map {
         RunnerDefinition(
-          runner: name, queue: $0, overrides: host.overrides[name].paused(false),
-          release: host.overrides.deployments.current(of: name))
+          runner: name, queue: $0, overrides: host.catalog[name].paused(false),
+          release: host.catalog.deployments.current(of: name))
       }
     }
   }

@@ -10,8 +10,8 @@ extension RunnerWriter {
     guard !overrides.isPaused, let size = host.size(of: name, queue: queue, overrides: overrides) else { return }
     var others = host.sizedRunners
     if !size.isEmpty { others = await host.list }
-    for other in others where other != name && host.queue(of: other) == queue && !host.overrides[other].isPaused {
-      guard let theirs = host.size(of: other, queue: queue, overrides: host.overrides[other]), theirs != size else {
+    for other in others where other != name && host.queue(of: other) == queue && !host.catalog[other].isPaused {
+      guard let theirs = host.size(of: other, queue: queue, overrides: host.catalog[other]), theirs != size else {
         continue
       }
       throw Self.conflict(name, Self.reason(other, theirs, advice: "pause both while you change them"))

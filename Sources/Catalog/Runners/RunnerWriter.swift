@@ -27,7 +27,7 @@ package struct RunnerWriter: Sendable {
     async throws
   {
     // Validate first, so that invalid settings do not leave a runner registered.
-    let overrides = try settings.runnerOverrides(over: host.overrides[name])
+    let overrides = try settings.runnerOverrides(over: host.catalog[name])
     let inherited = host.queue(of: name) == nil ? defaults(for: name, queue: queue) : overrides.inherited
     try await requireEqualSize(name, queue: queue, overrides.inheriting(inherited))
     if host.queue(of: name) == nil { try releases.requireShareable(queue, by: name) }
@@ -45,7 +45,7 @@ package struct RunnerWriter: Sendable {
           "the configuration limits the executors of runner \"\(name)\", so another queue needs an admin key")
       }
       // The limit comes first, so that the runner never exists without it.
-      let granted = host.overrides[name].executors ?? []
+      let granted = host.catalog[name].executors ?? []
       if let executors = try await limit(for: access)?.limiting(overrides.executors, over: granted) {
         try await host.requireReady()
         try await change(name) { $0.using(executors) }
@@ -58,19 +58,19 @@ package struct RunnerWriter: Sendable {
       await secrets.removeAll(of: name)
       try await records.remove([.deployment], each: [ExactText(name.rawValue)])
     }
-    try await host.register(name, queue: queue, overrides: overrides.inheriting(host.overrides[name].inherited))
-    if host.overrides.hasRemoval(of: name) { await noteRemoval(of: name, .set(body: [])) }
+    try await host.register(name, queue: queue, overrides: overrides.inheriting(host.catalog[name].inherited))
+    if host.catalog.hasRemoval(of: name) { await noteRemoval(of: name, .set(body: [])) }
   }
 
   /// The defaults that a new runner gets. One that the configuration describes gets none.
   func defaults(for name: RunnerName, queue: QueueName, among given: RunnerDefaults? = nil) -> RunnerDefaults {
-    host.isConfigured(name, queue: queue) ? RunnerDefaults() : given ?? host.overrides.defaults
+    host.isConfigured(name, queue: queue) ? RunnerDefaults() : given ?? host.catalog.defaults
   }
 
   /// Call this before registering a runner. A client that repeats an interrupted call may find it registered.
   private func inheritDefaults(_ name: RunnerName, queue: QueueName) async throws(JSONRPCError) {
     let wanted = defaults(for: name, queue: queue)
-    guard wanted != host.overrides[name].inherited else { return }
+    guard wanted != host.catalog[name].inherited else { return }
     try await host.requireReady()
     try await change(name, inheriting: wanted) { present in
       var overrides = present
@@ -99,7 +99,7 @@ package struct RunnerWriter: Sendable {
   package func checkUpdate(_ name: RunnerName, _ settings: Params, resets: Bool, _ access: any CatalogAccess)
     async throws -> ExemptExecutors?
   {
-    let present = host.overrides[name]
+    let present = host.catalog[name]
     let base = resets ? RunnerOverrides().paused(present.isPaused) : present
     var wanted = try settings.runnerOverrides(over: base).inheriting(present.inherited)
     if resets || ["resources", "workers"].contains(where: { settings.object.keys.contains($0) }),
@@ -123,7 +123,7 @@ package struct RunnerWriter: Sendable {
   }
 
   package func setPaused(_ isPaused: Bool, _ name: RunnerName) async throws(JSONRPCError) {
-    if !isPaused, host.overrides.isHeld {
+    if !isPaused, host.catalog.isHeld {
       throw .wrongState("Not possible: \(RestoreHold.notice)", data: ["reason": .string(RestoreHold.notice)])
     }
     try await change(name) { $0.paused(isPaused) }

@@ -33,7 +33,7 @@ package struct ScheduleWriter: Sendable {
   ) throws(JSONRPCError) -> Schedule {
     var schedule = try params.schedule(named: name, over: present, at: host.scheduleTime)
     if let scheduled = schedule.template {
-      let template = host.overrides.templates[scheduled.name]
+      let template = host.catalog.templates[scheduled.name]
       schedule = try schedule.bound(to: template, access)
       _ = try template?.variables(for: Params(scheduled.params, path: params.field("params")))
     }
@@ -123,7 +123,7 @@ package struct ScheduleWriter: Sendable {
 
   /// Throws if a schedule could not fire once a template is replaced or, for `nil`, deleted.
   func requireIntact(_ name: TemplateName, becoming new: Template?) throws(JSONRPCError) {
-    guard host.overrides.templates[name] != nil else { return }
+    guard host.catalog.templates[name] != nil else { return }
     for schedule in stored() where schedule.template?.name == name { try schedule.requireIntact(with: new) }
   }
 

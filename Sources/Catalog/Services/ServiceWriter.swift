@@ -14,7 +14,7 @@ package struct ServiceWriter: Sendable {
     .service, .serviceOwner, .settledRevision, .haltedRollout, .serviceSite, .placementOverride,
   ]
 
-  private var directory: ServiceDirectory { host.overrides.services }
+  private var directory: ServiceDirectory { host.catalog.services }
 
   package func service(_ name: ServiceName, _ access: any CatalogAccess) throws(JSONRPCError) -> Service {
     guard let found = directory[name], access.allows(found.runner) else { throw .notFound("service", name.rawValue) }
@@ -96,7 +96,7 @@ package struct ServiceWriter: Sendable {
     if let former = present?.current.program, (former.directory == nil) == (program.directory == nil) {
       return value.starting(with: former.release)
     }
-    return value.starting(with: host.overrides.deployments.current(of: value.runner).share(of: program))
+    return value.starting(with: host.catalog.deployments.current(of: value.runner).share(of: program))
   }
 
   /// Begins a rolling change of those of a runner's services that have another release.
@@ -213,7 +213,7 @@ package struct ServiceWriter: Sendable {
 
   private func requireRunnable(_ value: Service) async throws {
     guard let queue = host.queue(of: value.runner) else { throw JSONRPCError.notFound("runner", value.runner.rawValue) }
-    _ = try await doubt(about: value, queue: queue, overrides: host.overrides[value.runner])
+    _ = try await doubt(about: value, queue: queue, overrides: host.catalog[value.runner])
     let further = value.current.program.workerRunners
     for runner in further where host.queue(of: runner) == nil { throw JSONRPCError.notFound("runner", runner.rawValue) }
   }
@@ -253,7 +253,7 @@ extension ServiceWriter: DefinitionWriter {
     if let release = plan.releases.wanted[value.runner] {
       return value.starting(with: release.share(of: value.current.program))
     }
-    return withRelease(value, keeping: host.overrides.deployments[value.runner]?.next == nil ? nil : present)
+    return withRelease(value, keeping: host.catalog.deployments[value.runner]?.next == nil ? nil : present)
   }
 
   func authorize(_ value: Service, _ access: any CatalogAccess) throws(JSONRPCError) {

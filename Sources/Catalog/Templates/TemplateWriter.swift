@@ -15,7 +15,7 @@ package struct TemplateWriter: Sendable {
   /// Every node holds all templates in memory, and a new member receives them in one message.
   private static let maximumTotalBytes = 32 << 20
 
-  private var directory: TemplateDirectory { host.overrides.templates }
+  private var directory: TemplateDirectory { host.catalog.templates }
 
   /// Reports a template that the key may not access as not found.
   package func template(_ name: TemplateName, _ access: any CatalogAccess) throws(JSONRPCError) -> Template {
@@ -31,7 +31,7 @@ package struct TemplateWriter: Sendable {
     try authorize(wanted, access)
     try Self.requireAccess(to: directory[wanted.name], access)
     let warning = try await doubt(about: wanted) { name in
-      host.queue(of: name).map { RunnerDefinition(runner: name, queue: $0, overrides: host.overrides[name]) }
+      host.queue(of: name).map { RunnerDefinition(runner: name, queue: $0, overrides: host.catalog[name]) }
     }
     try host.requireJoined()
     let body = wanted.body

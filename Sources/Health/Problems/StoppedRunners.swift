@@ -3,7 +3,7 @@ import Gossip
 
 /// Finds the stopped runners that hold back work. That is deliberate at first, and probably forgotten after an hour.
 package actor StoppedRunners: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   /// This node's runners that hold back work, and when each becomes a problem.
   private var due: [RunnerName: ContinuousClock.Instant] = [:]
   private var nextSearch = ContinuousClock.now
@@ -11,7 +11,7 @@ package actor StoppedRunners: NodeActor {
   private static var patience: Duration { .seconds(TestDelays.capped(60)) * 60 }
   private static var searchInterval: Duration { .seconds(5) }
 
-  init(_ services: NodeServices) { self.services = services }
+  init(_ core: NodeCore) { self.core = core }
 
   /// The cluster's stopped runners, sorted.
   package nonisolated var names: [RunnerName] {
@@ -25,7 +25,7 @@ package actor StoppedRunners: NodeActor {
       waiting.isEmpty ? [] : Set(view.ownership.claims.values.filter { $0.state != .stopped }.map(\.queueName))
     return names.compactMap { name in
       let hasJobs = waiting.contains(name) && view.claim(of: name).map { !served.contains($0.queueName) } == true
-      let down = local.overrides.services.services(of: name).filter { !$0.shouldRun && !$0.isStopped && $0.count > 0 }
+      let down = local.catalog.services.services(of: name).filter { !$0.shouldRun && !$0.isStopped && $0.count > 0 }
       var effects = hasJobs ? ["its queued jobs do not start"] : []
       if let first = down.first?.name {
         effects.append("service \(first) \(down.count > 1 ? "and \(down.count - 1) more are" : "is") down")

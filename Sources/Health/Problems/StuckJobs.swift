@@ -3,7 +3,7 @@ import EventLoop
 /// Finds the jobs that are still running well after their timeout and lease, among those that this node holds and, with
 /// a shared store, those of its runners that another node should hold.
 actor StuckJobs: NodeActor {
-  nonisolated let services: NodeServices
+  nonisolated let core: NodeCore
   private var watches: [JobID: Watch] = [:]
   private var nextSearch = ContinuousClock.now
 
@@ -20,10 +20,10 @@ actor StuckJobs: NodeActor {
   private static var margin: Duration { .seconds(TestDelays.capped(60)) }
   private static var maximumProblems: Int { 20 }
 
-  init(_ services: NodeServices) { self.services = services }
+  init(_ core: NodeCore) { self.core = core }
 
   func problems() async -> [Problem] {
-    if nextSearch <= .now, await services.store.unavailability() == nil {
+    if nextSearch <= .now, await core.store.unavailability() == nil {
       nextSearch = .now + Self.interval
       await search()
     }
@@ -37,7 +37,7 @@ actor StuckJobs: NodeActor {
       for record in await runner.runningRecords { found[record.job.id] = watch(record, of: runner) }
     }
     var unread: [(id: JobID, runner: Runner)] = []
-    for queue in await local.queues.values where services.store.asShared != nil {
+    for queue in await local.queues.values where core.store.asShared != nil {
       for (name, ids) in await queue.elsewhere {
         guard let runner = await local.runners[name] else { continue }
         for id in ids where found[id] == nil {
@@ -46,8 +46,8 @@ actor StuckJobs: NodeActor {
         }
       }
     }
-    let records = await unread.map(\.id).concurrentMap(on: services.loop) { [services] in
-      try? await services.store.record($0)
+    let records = await unread.map(\.id).concurrentMap(on: core.loop) { [core] in
+      try? await core.store.record($0)
     }
     for case (let (id, runner), let record?) in zip(unread, records) {
       found[id] = record.status == .running ? watch(record, of: runner) : nil
@@ -57,7 +57,7 @@ actor StuckJobs: NodeActor {
 
   private func watch(_ record: JobRecord, of runner: Runner) -> Watch {
     let job = record.job
-    let ran = record.startedAt?.duration(to: services.store.time.now) ?? .zero
+    let ran = record.startedAt?.duration(to: core.store.time.now) ?? .zero
     guard var known = watches[job.id], known.startedAt == record.startedAt else {
       // A later change of the runner's default does not apply to this attempt.
       let timeout = runner.assumeIsolated { $0.timeoutSeconds(of: job) }

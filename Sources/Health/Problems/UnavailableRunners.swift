@@ -4,23 +4,23 @@ import Synchronization
 
 /// Probes the owners of the runners whose calls have failed on this node, and reports those that stay out of reach.
 actor UnavailableRunners: NodeActor {
-  nonisolated let services: NodeServices
+  nonisolated let core: NodeCore
   private nonisolated let router: Router
   private var isProbing = false
 
   private static var maximumProblems: Int { 20 }
 
-  init(_ services: NodeServices, _ router: Router) { (self.services, self.router) = (services, router) }
+  init(_ core: NodeCore, _ router: Router) { (self.core, self.router) = (core, router) }
 
   /// - Parameter isDatabaseDown: whether `database_unavailable` explains all failures.
   func problems(isDatabaseDown: Bool) -> [Problem] {
-    let isExcused = isDatabaseDown || services.lifecycle.isPausedForMove
+    let isExcused = isDatabaseDown || core.lifecycle.isPausedForMove
     let (suspects, lasting) = router.failures.withLock { failures in
       for name in failures.runners where isExcused || expectedOwner(of: name) == nil { failures.forget(name) }
       return (failures.runners, failures.lasting)
     }
     // A probe can take seconds, for which the other checks must not wait.
-    if !suspects.isEmpty, !exchange(&isProbing, with: true) { services.tasks.start { await self.probe(suspects) } }
+    if !suspects.isEmpty, !exchange(&isProbing, with: true) { core.tasks.start { await self.probe(suspects) } }
     return lasting.sorted { $0.key < $1.key }.prefix(Self.maximumProblems).compactMap { name, error in
       expectedOwner(of: name).map { problem(of: name, on: $0, error) }
     }
@@ -36,7 +36,7 @@ actor UnavailableRunners: NodeActor {
 
   private func probe(_ names: [RunnerName]) async {
     defer { isProbing = false }
-    _ = await names.concurrentMap(atOnce: 256, on: services.loop) { [router] name in
+    _ = await names.concurrentMap(atOnce: 256, on: core.loop) { [router] name in
       var failure: SupervisorError?
       do throws(SupervisorError) {
         let owner = try router.owner(of: name)

@@ -2,12 +2,12 @@ import EventLoop
 
 /// Finds the queues of this node whose ready jobs cannot start.
 package actor UnservedQueues: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private let reasons: WaitReasons
   private let leases: LocalLeases
 
-  package init(_ services: NodeServices, _ reasons: WaitReasons, _ leases: LocalLeases) {
-    (self.services, self.reasons, self.leases) = (services, reasons, leases)
+  package init(_ core: NodeCore, _ reasons: WaitReasons, _ leases: LocalLeases) {
+    (self.core, self.reasons, self.leases) = (core, reasons, leases)
   }
 
   /// Returns the runners of this node whose queue has ready jobs, and the number of all its runners.
@@ -25,14 +25,14 @@ package actor UnservedQueues: NodeActor {
   ) async -> [Problem] {
     // A worker's long poll may still hang at the former owner.
     let awaitsWorkers = local.lastAdoption.withLock { $0 }.map { $0.duration(to: .now) < Self.workerPatience } ?? false
-    if local.overrides.isHeld || services.lifecycle.isPausedForMove { return [] }
+    if local.catalog.isHeld || core.lifecycle.isPausedForMove { return [] }
     var problems: [Problem] = []
     var elsewhere: Set<RunnerName>?
     let hosted = await local.runners
     let waiting = names.compactMap { hosted[$0] }
     for runners in Dictionary(grouping: waiting, by: \.queue.name).values {
       var active: [Runner] = []
-      for runner in runners where await runner.state == .running && !local.overrides[runner.name].isPaused {
+      for runner in runners where await runner.state == .running && !local.catalog[runner.name].isPaused {
         active.append(runner)
       }
       // The runners of a queue execute each other's jobs, so one that is able suffices.
@@ -71,7 +71,7 @@ package actor UnservedQueues: NodeActor {
       let last = await leases.workerContacts.lastCall(for: runner.name),
       last.duration(to: .now) < Self.workerPatience
     else { return false }
-    return local.overrides.services.all.contains {
+    return local.catalog.services.all.contains {
       let program = $0.current.program
       return $0.shouldRun && $0.count > 0 && program.isWorker
         && ($0.runner == runner.name || program.workerRunners.contains(runner.name))

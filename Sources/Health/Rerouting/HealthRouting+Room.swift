@@ -16,14 +16,14 @@ extension HealthRouting {
     guard !crowded.isEmpty else { return }
     isSeekingRoom = true
     let sorted = crowded.sorted { $0.name < $1.name }
-    services.tasks.start { await self.seekRoom(for: sorted) }
+    core.tasks.start { await self.seekRoom(for: sorted) }
   }
 
   private func shouldLeave(_ runner: Runner) async -> Bool {
     guard await runner.isCrowdedOut else { return false }
     for other in await local.runners.values where other.queue === runner.queue {
       // Such a service would follow its runner, and take its resources along.
-      let hasFollower = local.overrides.services.services(of: other.name).contains { $0.shouldRun && $0.isFloating }
+      let hasFollower = local.catalog.services.services(of: other.name).contains { $0.shouldRun && $0.isFloating }
       guard await other.running.isEmpty, !hasFollower else { return false }
     }
     return true
@@ -40,10 +40,10 @@ extension HealthRouting {
     let nodes = Set(crowded.flatMap { alternatives(for: $0) }).intersection(view.ownership.present)
     let earlier = await spareResources(of: Array(nodes))
     // A gap between two jobs is no room. Every node may query every other, so the pause grows with the cluster.
-    guard (try? await services.loop.sleep(for: .milliseconds(1000 + 100 * nodes.count))) != nil else { return }
+    guard (try? await core.loop.sleep(for: .milliseconds(1000 + 100 * nodes.count))) != nil else { return }
     var spare = await spareResources(of: Array(earlier.keys))
     for runner in crowded {
-      guard await shouldLeave(runner), services.lifecycle.unreadiness == nil else { continue }
+      guard await shouldLeave(runner), core.lifecycle.unreadiness == nil else { continue }
       let (queue, size) = (runner.queue.name, runner.resources)
       let roomy = alternatives(for: runner).filter { peer in
         size.fits(in: earlier[peer] ?? ResourceAmounts()) && size.fits(in: spare[peer] ?? ResourceAmounts())
@@ -51,10 +51,10 @@ extension HealthRouting {
       guard let target = view.ownership.place(queue, among: Set(roomy)), moving.insert(queue).inserted else { continue }
       defer { moving.remove(queue) }
       spare[target] = spare[target]?.subtracting(size)
-      services.logger.notice(
+      core.logger.notice(
         "moving a queue to a node with free resources", metadata: ["queue": "\(queue)", "node": "\(target)"])
       do throws(SupervisorError) { try await hosting.move(queue, to: target) } catch {
-        services.logger.warning(
+        core.logger.warning(
           "cannot move a queue, trying again", metadata: ["queue": "\(queue)", "reason": "\(error)"])
       }
     }
@@ -62,7 +62,7 @@ extension HealthRouting {
 
   /// Leaves out the nodes that do not respond.
   private func spareResources(of nodes: [NodeName]) async -> [NodeName: ResourceAmounts] {
-    let answers = await nodes.concurrentMap(on: services.loop) { [peers = self.peers] (name) -> NodeActivity? in
+    let answers = await nodes.concurrentMap(on: core.loop) { [peers = self.peers] (name) -> NodeActivity? in
       try? await peers.ask(name, within: .seconds(2), "its free resources") { try await $0.call(Calls.activity) }
     }
     var spare: [NodeName: ResourceAmounts] = [:]

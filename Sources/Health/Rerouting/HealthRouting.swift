@@ -5,7 +5,7 @@ import Logging
 /// Finds other sites for the jobs that one cannot start. Only its owner executes the jobs of a local runner, so there
 /// the whole queue moves.
 package actor HealthRouting: NodeActor, SiteDirectory {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   nonisolated let hosting: RunnerHosting
   private nonisolated let offers: WorkOffers
   private nonisolated let leases: LocalLeases
@@ -17,8 +17,8 @@ package actor HealthRouting: NodeActor, SiteDirectory {
   /// Retention or the end of a job may free space, so queues do not leave immediately.
   private static let fullDiskPatience = Duration.seconds(3)
 
-  package init(_ services: NodeServices, _ hosting: RunnerHosting, _ offers: WorkOffers, _ leases: LocalLeases) {
-    self.services = services
+  package init(_ core: NodeCore, _ hosting: RunnerHosting, _ offers: WorkOffers, _ leases: LocalLeases) {
+    self.core = core
     self.hosting = hosting
     self.offers = offers
     self.leases = leases
@@ -34,7 +34,7 @@ package actor HealthRouting: NodeActor, SiteDirectory {
       let seen = detours.ownFailures.count
       await hosting.health.read()
       await detours.review()
-      if services.lifecycle.unreadiness == nil, view.cluster != nil {
+      if core.lifecycle.unreadiness == nil, view.cluster != nil {
         await moveStrandedQueues()
         await moveCrowdedQueues()
       }
@@ -133,15 +133,15 @@ package actor HealthRouting: NodeActor, SiteDirectory {
     for name in local.unpreparedRunners {
       guard let runner = runners[name], runner.workers == .local || runner.workers == .both else { continue }
       // A preparation that is merely in progress is no reason to move an idle queue.
-      let tree = local.overrides.deployments.current(of: name).code?.tree ?? ""
+      let tree = local.catalog.deployments.current(of: name).code?.tree ?? ""
       if local.trees.failure(of: tree) == nil, await runner.queue.waitingNeeds.isEmpty { continue }
       let prepared = await preparedPeers(of: runner, tree: tree)
       move(runner.queue.name, toOneOf: equipped(prepared, for: runner))
     }
-    let mustLeave = services.lifecycle.hasHungDisk ? true : await staysFull()
+    let mustLeave = core.lifecycle.hasHungDisk ? true : await staysFull()
     guard health.grade != .healthy else { return }
     // A full store hands over its jobs with its reserve. One that fails otherwise cannot.
-    if !mustLeave, await services.store.unavailability() != nil { return }
+    if !mustLeave, await core.store.unavailability() != nil { return }
     for runner in runners.values {
       if !mustLeave, await !isStalled(runner) { continue }
       let worst = health.grade == .failsSomeStarts ? NodeHealth.Grade.healthy : .failsSomeStarts
@@ -181,7 +181,7 @@ package actor HealthRouting: NodeActor, SiteDirectory {
   }
 
   private func staysFull() async -> Bool {
-    guard case .embedded = services.store.kind, await services.ownSpace().store.isFull else {
+    guard case .embedded = core.store.kind, await core.ownSpace().store.isFull else {
       fullSince = nil
       return false
     }
@@ -202,20 +202,20 @@ package actor HealthRouting: NodeActor, SiteDirectory {
 
   private func move(_ queue: QueueName, toOneOf nodes: [NodeName]) {
     guard let target = view.ownership.place(queue, among: Set(nodes)), moving.insert(queue).inserted else { return }
-    services.tasks.start { await self.move(queue, to: target) }
+    core.tasks.start { await self.move(queue, to: target) }
   }
 
   private func move(_ queue: QueueName, to target: NodeName) async {
     defer { moving.remove(queue) }
-    services.logger.notice(
+    core.logger.notice(
       "moving a queue whose jobs cannot start here", metadata: ["queue": "\(queue)", "node": "\(target)"])
     // The target must not send the queue back.
     await hosting.health.publish()
     do throws(SupervisorError) { try await hosting.move(queue, to: target) } catch {
-      services.logger.warning(
+      core.logger.warning(
         "cannot move a queue, trying again", metadata: ["queue": "\(queue)", "reason": "\(error)"])
-      services.loop.taskFailures.noteRetry(to: "move a queue whose jobs cannot start", "\(error)")
-      try? await services.loop.sleep(for: .seconds(2))
+      core.loop.taskFailures.noteRetry(to: "move a queue whose jobs cannot start", "\(error)")
+      try? await core.loop.sleep(for: .seconds(2))
     }
   }
 }

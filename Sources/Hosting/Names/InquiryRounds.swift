@@ -33,14 +33,14 @@ actor InquiryRounds: NodeActor {
     let findings: Promise<NameFindings>
   }
 
-  nonisolated let services: NodeServices
+  nonisolated let core: NodeCore
   private var unsent: Deque<Round> = []
   private var isSending = false
   private var marks: [NodeName: NameLedger.Mark] = [:]
   /// The peers that are not asked, with the incarnation that failed to reply. A restart ends that at once.
   private var silent: [NodeName: Incarnation] = [:]
 
-  init(_ services: NodeServices) { self.services = services }
+  init(_ core: NodeCore) { self.core = core }
 
   /// A peer that takes longer counts as unreachable until it replies again.
   private var timeout: Duration { max(.seconds(1), (view.cluster?.configuration.settings.probeTimeout ?? .zero) * 2) }
@@ -50,12 +50,12 @@ actor InquiryRounds: NodeActor {
     for start in stride(from: 0, to: claims.count, by: Self.capacity) {
       let part = claims[start...].prefix(Self.capacity)
       if unsent.last.map({ $0.claims.count + part.count > Self.capacity }) ?? true {
-        unsent.append(Round(findings: Promise(on: services.loop)))
+        unsent.append(Round(findings: Promise(on: core.loop)))
       }
       let last = unsent.count - 1
       let (offset, promise) = (unsent[last].claims.count, unsent[last].findings)
       unsent[last].claims += part
-      if !exchange(&isSending, with: true) { services.tasks.start { await self.sendAll() } }
+      if !exchange(&isSending, with: true) { core.tasks.start { await self.sendAll() } }
       let findings = await promise.value()
       if !findings.unchecked.isEmpty { all.unchecked.formUnion(findings.unchecked) }
       if findings.obstacles.isEmpty { continue }
@@ -115,7 +115,7 @@ actor InquiryRounds: NodeActor {
         guard !Task.isCancelled, await isSettling(member), view.isPresent(member.name) else { throw error }
         // A longer limit lets a slow reply arrive, and the pause keeps a quick failure from spinning.
         limit = min(limit * 2, Self.settlingTime)
-        try? await services.loop.sleep(for: .milliseconds(20))
+        try? await core.loop.sleep(for: .milliseconds(20))
       }
     }
   }
@@ -129,10 +129,10 @@ actor InquiryRounds: NodeActor {
   private func noteSilence(of member: Member) {
     guard !Task.isCancelled else { return }
     silent[member.nodeName] = member.incarnation
-    services.logger.notice(
+    core.logger.notice(
       "accepting jobs without checking their ids at a member that does not reply",
       metadata: ["node": "\(member.nodeName)"])
-    services.tasks.start { await self.probe(member) }
+    core.tasks.start { await self.probe(member) }
   }
 
   /// Sends empty inquiries until the peer replies in time, or is no longer this incarnation of a live member.

@@ -14,18 +14,18 @@ package actor NameReservations: NodeActor {
   /// How long a reservation waits for names that are busy. A write or a transfer usually takes milliseconds.
   package static let patience = Duration.seconds(3)
 
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private let store: any JobNameStore
   private let staged: StagedJobs
   private let rounds: InquiryRounds
   private var ledger: NameLedger
 
-  init(_ services: NodeServices, _ store: any JobNameStore, _ staged: StagedJobs) {
-    self.services = services
+  init(_ core: NodeCore, _ store: any JobNameStore, _ staged: StagedJobs) {
+    self.core = core
     self.store = store
     self.staged = staged
-    rounds = InquiryRounds(services)
-    ledger = NameLedger(node: services.node, process: .random(in: 0 ... .max))
+    rounds = InquiryRounds(core)
+    ledger = NameLedger(node: core.node, process: .random(in: 0 ... .max))
   }
 
   // MARK: Reserving
@@ -46,7 +46,7 @@ package actor NameReservations: NodeActor {
         for index in claims.indices { findings.obstacles[index] = [(node, .busy)] }
         return Reservation(ticket: ticket, findings: findings)
       }
-      try? await services.loop.sleep(for: pause.current)
+      try? await core.loop.sleep(for: pause.current)
       waited += pause.next()
       ledger.restart(ticket)
     }
@@ -110,7 +110,7 @@ package actor NameReservations: NodeActor {
     let incoming = staged.assumeIsolated { $0.incoming }
     guard incoming.count > 0 else { return [:] }
     var obstacles: [Int: NameObstacle] = [:]
-    let now = services.store.time.now
+    let now = core.store.time.now
     for (index, claim) in claims.enumerated() {
       if let id = claim.id, incoming.giver(of: id) != nil {
         obstacles[index] = .busy

@@ -1,7 +1,7 @@
 extension NodeComponent {
   /// Waits until the store has this node's rated starts, unless it is on a disk that hangs.
   func flushRates() async {
-    if services.store.isRemote || !services.lifecycle.hasHungDisk { await local.rates.flush() }
+    if core.store.isRemote || !core.lifecycle.hasHungDisk { await local.rates.flush() }
   }
 
   /// Has queues count the starts that this node's store has against their rate limits.

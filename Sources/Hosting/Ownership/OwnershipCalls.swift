@@ -17,7 +17,7 @@ extension Calls {
     "$s10Supervisor04NodeA0C7receive_5epoch4fromyAA10RunnerNameV_s6UInt64VAA0bG0VtYaKFTE")
   /// Offers the head of the backlog to the runner's new owner and reports which jobs still run here. Waits until there
   /// is a job to offer or a change to report. A node that is stopping also offers the jobs that run on peers and workers.
-  static let releaseWithLeases = Call<ReleaseRequest, LeaseRelease>("transfer.release")
+  static let transfer = Call<TransferRequest, TransferOffer>("transfer.release")
   /// Commits the transfer of jobs that the receiver has persisted, provided they are unchanged since the offer. The
   /// receiver calls it on the giver; it has nothing to do with the claim of a runner.
   /// - Returns: for each transfer id, whether the job was moved; if not, it never will be under that transfer id.
@@ -55,8 +55,8 @@ extension CallTable {
     }
     serve(Calls.receive) { name, epoch, giver in try await transfers?.receiver.receive(name, epoch: epoch, from: giver)
     }
-    serve(Calls.releaseWithLeases) { request in
-      try await transfers?.giver.release(request) ?? LeaseRelease(waiting: .empty)
+    serve(Calls.transfer) { request in
+      try await transfers?.giver.release(request) ?? TransferOffer(waiting: .empty)
     }
     serve(Calls.claim) { ids in await transfers?.giver.claim(ids) ?? ids.map { _ in false } }
     serve(Calls.confirm) { ids in try await transfers?.receiver.confirm(ids) }

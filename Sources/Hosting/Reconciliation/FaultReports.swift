@@ -13,18 +13,18 @@ public struct ReportedFault: Sendable {
 /// Network faults between live members. Each node reports its own observations to the peers that it can call, so an
 /// operator can see all faults on any node.
 package actor FaultReports: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   /// The latest report of each member, and which of its processes made it. A later one would never withdraw it.
   private(set) var reports: [NodeName: (faults: [PathFault], at: ContinuousClock.Instant, process: UInt64?)] = [:]
 
-  package init(_ services: NodeServices) {
-    self.services = services
+  package init(_ core: NodeCore) {
+    self.core = core
   }
 
   /// Reports this node's faults to its peers. Called when they change, and periodically while they last.
   package func publish(_ faults: [PathFault]) {
     reports[node] = (faults, .now, nil)
-    services.tasks.start { [peers, view, node] in
+    core.tasks.start { [peers, view, node] in
       await peers.notify(view.ownership.peers) { try await $0.call(Calls.noteFaults, (faults, of: node)) }
     }
   }

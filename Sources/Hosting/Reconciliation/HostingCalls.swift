@@ -54,7 +54,7 @@ extension Calls {
 
 extension PlacementLoop {
   package nonisolated func serve(in calls: inout CallTable, _ hosting: RunnerHosting, _ faultReports: FaultReports) {
-    let (local, lifecycle, serviceKeeper) = (local, services.lifecycle, services.serviceKeeper)
+    let (local, lifecycle, serviceKeeper) = (local, core.lifecycle, core.serviceKeeper)
     calls.serve(Calls.storeView) { session in try await self.storeCheck.storeView(for: Int64(session)) }
     calls.serve(Calls.register) { name, queue in try await hosting.register(name, queue: queue) }
     calls.serve(Calls.remove) { name in try await hosting.remove(name) }

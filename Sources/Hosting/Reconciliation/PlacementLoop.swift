@@ -6,7 +6,7 @@ import Logging
 /// The one loop that reconciles what this node hosts with what it should own: it applies cluster events to the view,
 /// computes `PlacementAction`s from it, and carries them out.
 package actor PlacementLoop: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private let ownership: any RunnerOwnership
   private let hosting: RunnerHosting
   nonisolated let storeCheck: StoreCheck
@@ -19,11 +19,11 @@ package actor PlacementLoop: NodeActor {
   /// Runners for which calls await a new owner, each with the node last expected to adopt it.
   private(set) var prioritized: [RunnerName: NodeName] = [:]
 
-  package init(_ services: NodeServices, _ ownership: any RunnerOwnership, _ hosting: RunnerHosting) {
-    self.services = services
+  package init(_ core: NodeCore, _ ownership: any RunnerOwnership, _ hosting: RunnerHosting) {
+    self.core = core
     self.ownership = ownership
     self.hosting = hosting
-    storeCheck = StoreCheck(services)
+    storeCheck = StoreCheck(core)
   }
 
   /// How long unplaced configured runners may delay the node's readiness.
@@ -37,19 +37,19 @@ package actor PlacementLoop: NodeActor {
 
   /// Learns the labels of nodes and the settings of runners, now and whenever they change.
   package func observeSettings() {
-    local.labels.observe { [view, reconciliation, loop = services.loop] (node, labels) in
+    local.labels.observe { [view, reconciliation, loop = core.loop] (node, labels) in
       view.learn(labels, of: node)
       loop.execute { reconciliation.request() }
     }
-    for name in Set(local.configured.keys).union(local.overrides.names) { refreshConstraints(of: name) }
-    local.overrides.observeHold { [weak local, view, loop = services.loop] in
+    for name in Set(local.configured.keys).union(local.catalog.names) { refreshConstraints(of: name) }
+    local.catalog.observeHold { [weak local, view, loop = core.loop] in
       // Wakes the scheduler.
       loop.execute { view.changed() }
       guard let local else { return }
       Task(executorPreference: loop) { for name in await local.runners.keys { await local.adjust(name) } }
     }
-    local.overrides.observe { [weak self, local, services] name in
-      Task(executorPreference: services.loop) {
+    local.catalog.observe { [weak self, local, core] name in
+      Task(executorPreference: core.loop) {
         await local.adjust(name)
         await self?.refreshConstraints(of: name)
       }
@@ -59,7 +59,7 @@ package actor PlacementLoop: NodeActor {
   /// Refreshes a runner's placement constraints and schedules a reconciliation, as it may have to move.
   private func refreshConstraints(of name: RunnerName) {
     let settings = local.configured[name]
-    let demand = local.overrides[name].demandOnOwner(configured: settings)
+    let demand = local.catalog[name].demandOnOwner(configured: settings)
     view.learn(demand, of: name, queue: settings?.queue)
     view.changed()
     reconciliation.request(isUrgent: false)
@@ -73,7 +73,7 @@ package actor PlacementLoop: NodeActor {
     await cluster.join()
     // Starting alone beside live members of another version would make two clusters.
     while await cluster.versionConflict != nil, await !cluster.isClosed {
-      guard (try? await services.loop.sleep(for: .milliseconds(100))) != nil else { return }
+      guard (try? await core.loop.sleep(for: .milliseconds(100))) != nil else { return }
     }
     // A signal closes the cluster to interrupt the join. The node then knows no peer's claims, and must start no job.
     guard await !cluster.hasToStop, await !cluster.isClosed else { return }
@@ -81,7 +81,7 @@ package actor PlacementLoop: NodeActor {
     for member in members { view.learn(member) }
     // After a restart of all nodes, the suspects are those that have yet to start.
     membersAtJoin = Set(members.filter { $0.state != .suspect }.map(\.name))
-    await keeper?.restore { [configured = local.configured, overrides = local.overrides] claim in
+    await keeper?.restore { [configured = local.configured, overrides = local.catalog] claim in
       // The configuration decides which of its runners exist, and in which queue.
       guard let settings = claim.runnerName.flatMap({ configured[$0] }) else {
         return claim.runnerName.map(overrides.missedRemoval) != true
@@ -91,11 +91,11 @@ package actor PlacementLoop: NodeActor {
     view.setExpected([])
     guard await storeCheck.admit(to: cluster), await !cluster.isClosed else { return }
     while (try? await ownership.learnRunners()) == nil {
-      guard (try? await services.loop.sleep(for: .milliseconds(100))) != nil, await !cluster.isClosed else { return }
+      guard (try? await core.loop.sleep(for: .milliseconds(100))) != nil, await !cluster.isClosed else { return }
     }
     await hosting.health.check()
     await hosting.reclaim()
-    guard services.lifecycle.phase == .joining else { return }
+    guard core.lifecycle.phase == .joining else { return }
     await open(at: await cluster.member(node.member)?.profile.address.rawValue ?? "")
   }
 
@@ -104,14 +104,14 @@ package actor PlacementLoop: NodeActor {
   package func open(at address: String?) async {
     // Queued jobs start before `ServiceKeeper`, which then corrects this.
     let slots = local.execution.slots
-    slots.promise(local.overrides.services.footprint(within: slots.allocator.capacity.amounts))
-    services.lifecycle.enter(.open)
+    slots.promise(local.catalog.services.footprint(within: slots.allocator.capacity.amounts))
+    core.lifecycle.enter(.open)
     await carryOut(await ownership.open(at: address))
     await local.open()
     // A standalone node has all configured runners before it serves its first call.
     if address == nil { await carryOut(await placements()) }
     reconciliation.request()
-    task = Task(executorPreference: services.loop) { await self.run() }
+    task = Task(executorPreference: core.loop) { await self.run() }
   }
 
   package func stop() async {
@@ -135,9 +135,9 @@ package actor PlacementLoop: NodeActor {
   private func learn(_ claim: RunnerClaim) {
     let before = claim.runnerName.flatMap(view.claim)
     view.learn(claim)
-    guard services.lifecycle.phase != .joining else { return }
+    guard core.lifecycle.phase != .joining else { return }
     let isMine = claim.owner == node.member && claim.state != .removed
-    if !isMine { Task(executorPreference: services.loop) { await self.hosting.yield(claim) } }
+    if !isMine { Task(executorPreference: core.loop) { await self.hosting.yield(claim) } }
     if before?.owner != claim.owner || isMine && before?.epoch != claim.epoch {
       reconciliation.request(isUrgent: false)
     }
@@ -147,14 +147,14 @@ package actor PlacementLoop: NodeActor {
 
   private func run() async {
     var earliest = ContinuousClock.now
-    while await reconciliation.next(notBefore: earliest), services.lifecycle.phase == .open {
+    while await reconciliation.next(notBefore: earliest), core.lifecycle.phase == .open {
       let start = ContinuousClock.now
       if let cluster = view.cluster {
         view.keep(await cluster.members)
         view.setIsolated(await cluster.isolatedMembers)
         await hosting.health.read()
       }
-      if services.lifecycle.isSuspended { continue }
+      if core.lifecycle.isSuspended { continue }
       await carryOut(await ownership.failovers())
       let placements = await placements()
       await carryOut(placements)
@@ -164,7 +164,7 @@ package actor PlacementLoop: NodeActor {
       earliest = .now + min(start.duration(to: .now) * 9, .milliseconds(500))
       // Try again soon even if no event arrives: a member that is still joining may be able to take a queue by then.
       if ownership.hasPendingFailovers || !unplaced.isEmpty || placements.contains(where: \.isMove) {
-        try? await services.loop.sleep(for: .milliseconds(500))
+        try? await core.loop.sleep(for: .milliseconds(500))
         reconciliation.request()
       }
     }
@@ -191,7 +191,7 @@ package actor PlacementLoop: NodeActor {
       case .end(let name): await hosting.end(name)
       case .move(let queue, let target):
         do { try await hosting.move(queue, to: target) } catch {
-          services.logger.debug("cannot move a queue, trying again", metadata: ["reason": "\(error)"])
+          core.logger.debug("cannot move a queue, trying again", metadata: ["reason": "\(error)"])
         }
       case .host(let entries, let cause):
         do { try await host(entries, cause) } catch {
@@ -203,7 +203,7 @@ package actor PlacementLoop: NodeActor {
             // Only `debug`: the usual cause is an outage of the shared store, which the store logs itself.
             case .vacant: (.debug, "take over runners")
             }
-          services.logger.log(level: level, "cannot \(what), trying again", metadata: ["reason": "\(error)"])
+          core.logger.log(level: level, "cannot \(what), trying again", metadata: ["reason": "\(error)"])
         }
       }
     }
@@ -226,7 +226,7 @@ package actor PlacementLoop: NodeActor {
   private func reportAdoption(_ message: Logger.Message, _ entries: [RegisteredRunner], count: Int) {
     local.measurements.adopted(count)
     if count > 0 { local.lastAdoption.withLock { $0 = .now } }
-    services.logger.notice(
+    core.logger.notice(
       message, metadata: ["runners": "\(entries.map(\.name.rawValue).sorted().joined(separator: ", "))"])
   }
 
@@ -253,7 +253,7 @@ package actor PlacementLoop: NodeActor {
       // Notify each successor only once. The successor can change: until the owner's death is known, it is that owner.
       prioritized.updateValue(successor, forKey: name) != successor, successor != node
     else { return }
-    services.tasks.start {
+    core.tasks.start {
       try? await self.peers.ask(successor, within: .seconds(1), "adoption") { try await $0.call(Calls.want, name) }
     }
   }
@@ -278,13 +278,13 @@ package actor PlacementLoop: NodeActor {
   /// Lets the node become ready after `placementTimeout` even if configured runners have no owner. The node that should
   /// host them may have a configuration without them, and would then never do so.
   private func checkPlacementTimeout() {
-    guard !hasWaitedForConfigured, let opened = services.lifecycle.opened,
+    guard !hasWaitedForConfigured, let opened = core.lifecycle.opened,
       opened.duration(to: .now) > Self.placementTimeout
     else { return }
     hasWaitedForConfigured = true
     let names = unplaced.map(\.rawValue).joined(separator: ", ")
     guard !names.isEmpty else { return }
-    services.logger.warning(
+    core.logger.warning(
       "no node hosts these configured runners; do all nodes have the same configuration?",
       metadata: ["runners": "\(names)"])
   }

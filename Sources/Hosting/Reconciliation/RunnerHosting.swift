@@ -6,7 +6,7 @@ import Logging
 /// Changes which runners this node owns, and announces each change to the cluster as a claim. Operators and the
 /// `PlacementLoop` decide on the changes.
 package actor RunnerHosting: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private let ownership: any RunnerOwnership
   package nonisolated let health: HealthGossip
   /// Runners that are being registered, started, stopped or moved, and the calls that wait for their turn.
@@ -16,11 +16,11 @@ package actor RunnerHosting: NodeActor {
   /// Configured queues that an operator has moved here. This node does not pass them on to members that join.
   private(set) var pinned: Set<QueueName> = []
 
-  package init(_ services: NodeServices, _ ownership: any RunnerOwnership) {
-    self.services = services
+  package init(_ core: NodeCore, _ ownership: any RunnerOwnership) {
+    self.core = core
     self.ownership = ownership
-    health = HealthGossip(services)
-    changeEnds = Waiters(on: services.loop)
+    health = HealthGossip(core)
+    changeEnds = Waiters(on: core.loop)
   }
 
   // MARK: Claims
@@ -40,7 +40,7 @@ package actor RunnerHosting: NodeActor {
         view.learn(theirs)
         await yield(theirs)
       } else if let tombstone = await missedRemoval(of: mine) {
-        services.logger.warning("a runner was removed while this node was away", metadata: ["runner": "\(mine.runner)"])
+        core.logger.warning("a runner was removed while this node was away", metadata: ["runner": "\(mine.runner)"])
         view.learn(tombstone)
         await yield(tombstone)
         claims.append(tombstone)
@@ -53,8 +53,8 @@ package actor RunnerHosting: NodeActor {
 
   /// Returns the claim that removes a runner whose removal is so old that the peers have dropped theirs.
   private func missedRemoval(of claim: RunnerClaim) async -> RunnerClaim? {
-    guard case .embedded = services.store.kind, let name = claim.runnerName, local.configured[name] == nil,
-      local.overrides.missedRemoval(of: name), await view.cluster?.claim(of: claim.runner) == nil
+    guard case .embedded = core.store.kind, let name = claim.runnerName, local.configured[name] == nil,
+      local.catalog.missedRemoval(of: name), await view.cluster?.claim(of: claim.runner) == nil
     else { return nil }
     var tombstone = claim
     tombstone.epoch += 1
@@ -81,7 +81,7 @@ package actor RunnerHosting: NodeActor {
   /// Takes ownership of runners and announces the claims.
   /// - Parameter former: the current owner, if it is releasing the runners to this node; otherwise `nil`.
   func host(_ entries: [RegisteredRunner], from former: NodeName? = nil) async throws(SupervisorError) {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     guard !entries.isEmpty else { return }
     let owned = try await acquire(entries, from: former)
     await publish(owned.map { RunnerClaim($0, owner: node) })
@@ -133,7 +133,7 @@ package actor RunnerHosting: NodeActor {
     // An attempt that was too far on to be stopped may queue its job again. `abandon` sees that only once it is stored.
     for (id, holder) in ending { _ = try? await holder.attemptEndsJob(id) }
     do { try await ownership.abandon(name) } catch {
-      services.logger.warning(
+      core.logger.warning(
         "cannot fail the waiting jobs of a removed runner", metadata: ["runner": "\(name)", "reason": "\(error)"])
     }
   }
@@ -160,7 +160,7 @@ package actor RunnerHosting: NodeActor {
   }
 
   package func register(_ name: RunnerName, queue: QueueName) async throws(SupervisorError) {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     await beginChange(of: [name])
     defer { endChange(of: [name]) }
     if try isRegistered(name, queue) { return }
@@ -175,7 +175,7 @@ package actor RunnerHosting: NodeActor {
     guard let owner = view.claim(of: name)?.owner, view.isPresent(owner) else {
       throw .store(.unavailable("another claim on runner \(name) has won, try again", retryAfterMilliseconds: 1000))
     }
-    services.logger.info("runner registered", metadata: ["runner": "\(name)", "queue": "\(queue)"])
+    core.logger.info("runner registered", metadata: ["runner": "\(name)", "queue": "\(queue)"])
   }
 
   func remove(_ name: RunnerName) async throws(SupervisorError) {
@@ -216,7 +216,7 @@ package actor RunnerHosting: NodeActor {
     do throws(SupervisorError) {
       await publish([RunnerClaim(try await local.beginStop(of: runner, force: force), owner: node)])
     } catch {
-      if unsavedStops.insert(name).inserted { services.tasks.start { await self.saveStopLater(of: name) } }
+      if unsavedStops.insert(name).inserted { core.tasks.start { await self.saveStopLater(of: name) } }
       throw error
     }
     return runner
@@ -225,7 +225,7 @@ package actor RunnerHosting: NodeActor {
   /// Saves a stop that the store has refused. The runner shows as stopped, and the next restart must not undo that.
   private func saveStopLater(of name: RunnerName) async {
     defer { unsavedStops.remove(name) }
-    while (try? await services.loop.sleep(for: .seconds(1))) != nil {
+    while (try? await core.loop.sleep(for: .seconds(1))) != nil {
       await beginChange(of: [name])
       defer { endChange(of: [name]) }
       guard let runner = await local.runners[name], await runner.state != .running else { return }

@@ -4,16 +4,16 @@ import Gossip
 
 /// Keeps nodes with different stores from forming one cluster.
 actor StoreCheck: NodeActor {
-  nonisolated let services: NodeServices
+  nonisolated let core: NodeCore
   /// The start times of the peers that are known to use this node's store.
   private var verified: [NodeName: UInt64] = [:]
 
   private static var pollInterval: Duration { .seconds(3) }
 
-  init(_ services: NodeServices) { self.services = services }
+  init(_ core: NodeCore) { self.core = core }
 
-  private var store: (any ClusterStore)? { services.store.asShared }
-  private var isJoining: Bool { services.lifecycle.phase == .joining }
+  private var store: (any ClusterStore)? { core.store.asShared }
+  private var isJoining: Bool { core.lifecycle.phase == .joining }
 
   func storeView(for session: Int64) async throws(SupervisorError) -> StoreView {
     guard let store else { return StoreView(identity: "", hasCaller: true, isJoining: isJoining) }
@@ -25,7 +25,7 @@ actor StoreCheck: NodeActor {
   func admit(to cluster: ClusterNode) async -> Bool {
     guard await check(cluster) else { return false }
     await cluster.confirmDatabase()
-    services.tasks.start { [loop = services.loop] in
+    core.tasks.start { [loop = core.loop] in
       while (try? await loop.sleep(for: Self.pollInterval)) != nil, await self.check(cluster) {}
     }
     return true

@@ -135,9 +135,9 @@ extension JobEvent {
     case .enqueue(let at, _): self.init(.queued, at: at, node: node, attempt: attempt, who: who)
     case .start(let at, let lease):
       let reason =
-        lease.map { $0.holder == nil ? MessageText.workerPrefix + $0.worker.rawValue : "leased from node \(node)" }
+        lease.map { $0.peer == nil ? MessageText.workerPrefix + $0.worker.rawValue : "leased from node \(node)" }
         ?? ""
-      self.init(.started, at: at, node: lease?.holder?.node ?? node, attempt: attempt, reason: reason, who: who)
+      self.init(.started, at: at, node: lease?.peer?.node ?? node, attempt: attempt, reason: reason, who: who)
     case .spawned, .endDelay, .narrowDependencies: return nil
     case .retryAfterBackoff(let reason, _, let at):
       self.init(.retrying, at: at, node: node, attempt: attempt, reason: reason)

@@ -82,7 +82,7 @@ extension AttemptReport {
     case (.interrupted(let reason), _):
       guard settings.allowsRestart(of: record.job) else { return fail(reason, .interrupted) }
       // `work.release` promises a remote worker that the attempt number is not used up.
-      if let lease = record.lease, lease.holder == nil { return AttemptVerdict(step: .putBack(at: now), cause: nil) }
+      if let lease = record.lease, lease.peer == nil { return AttemptVerdict(step: .putBack(at: now), cause: nil) }
       return AttemptVerdict(step: .interrupt(at: now), cause: .interrupted)
     }
   }

@@ -35,10 +35,10 @@ public struct JobLease: Hashable, Sendable {
   /// The worker that holds the lease.
   public let worker: WorkerName
   /// Set if that worker is a node of the cluster.
-  package private(set) var holder: NodeRun?
+  package private(set) var peer: NodeRun?
 
   /// What messages call the lease's `worker`.
-  package var role: String { holder == nil ? "worker" : "node" }
+  package var role: String { peer == nil ? "worker" : "node" }
 
   /// The valid range for `seconds`.
   public static let lengths = 1...3600
@@ -51,20 +51,20 @@ public struct JobLease: Hashable, Sendable {
   }
 
   /// Creates a lease for a node of the cluster.
-  package init(number: UInt64 = .random(in: 0...(.max)), seconds: Int, holder: NodeRun) {
-    self.init(number: number, seconds: seconds, worker: WorkerName(trusted: holder.node.rawValue))
-    self.holder = holder
+  package init(number: UInt64 = .random(in: 0...(.max)), seconds: Int, peer: NodeRun) {
+    self.init(number: number, seconds: seconds, worker: WorkerName(trusted: peer.node.rawValue))
+    self.peer = peer
   }
 
   /// The encoding for stores: `NUMBER SECONDS WORKER`.
-  public var text: String { "\(String(number, radix: 16)) \(seconds) \(holder?.text ?? worker.rawValue)" }
+  public var text: String { "\(String(number, radix: 16)) \(seconds) \(peer?.text ?? worker.rawValue)" }
 
   /// Parses `text`; returns `nil` if it is malformed.
   public init?(text: String) {
     let parts = text.fields(separatedBy: " ", maxSplits: 2)
     guard parts.count == 3, let number = UInt64(parts[0], radix: 16), let seconds = Int(parts[1]) else { return nil }
-    if let holder = NodeRun(text: parts[2]) {
-      self.init(number: number, seconds: seconds, holder: holder)
+    if let peer = NodeRun(text: parts[2]) {
+      self.init(number: number, seconds: seconds, peer: peer)
     } else {
       self.init(number: number, seconds: seconds, worker: WorkerName(trusted: parts[2]))
     }

@@ -171,7 +171,7 @@ extension RunControl {
   {
     let ended = jobs.filter { $0.status.isFinal && $0.job.steps == nil }
     let contexts = Set(ended.map { ExactText($0.job.contextID) })
-    let running = try await Array(contexts).concurrentMapUntilFailure(atOnce: 256, on: router.services.loop) {
+    let running = try await Array(contexts).concurrentMapUntilFailure(atOnce: 256, on: router.core.loop) {
       (context) async throws(SupervisorError) -> [JobRecord] in
       var (query, found) = (JobQuery(limit: 100, parts: []), [JobRecord]())
       (query.contextID, query.status) = (context.rawValue, .running)

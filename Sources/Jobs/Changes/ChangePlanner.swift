@@ -32,7 +32,7 @@ package struct ChangePlanner: Sendable {
   /// The only `caller_id` whose jobs may be retried.
   let caller: String?
   let limit: Int
-  var loop: EventLoop { runs.router.services.loop }
+  var loop: EventLoop { runs.router.core.loop }
 
   package init(_ runs: RunControl, templates: TemplateDirectory, of scope: JobScope, caller: String?, limit: Int) {
     (self.runs, self.templates, self.scope, self.caller, self.limit) = (runs, templates, scope, caller, limit)

@@ -4,17 +4,17 @@ import EventLoop
 /// Reads the events of the cluster. Each node has a log, and a cursor holds a position in each, so a client can resume on
 /// any node without gaps or duplicates.
 package actor EventLogs: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private nonisolated let router: Router
   private nonisolated let routing: any JobRouting
   /// The long polls for events, shared among the callers that wait for the same ones.
   nonisolated let watches: EventWatches
 
-  package init(_ services: NodeServices, _ router: Router, _ routing: any JobRouting) {
-    self.services = services
+  package init(_ core: NodeCore, _ router: Router, _ routing: any JobRouting) {
+    self.core = core
     self.router = router
     self.routing = routing
-    watches = EventWatches(on: services.loop)
+    watches = EventWatches(on: core.loop)
   }
 
   /// Returns the matching events after a cursor, long-polling if there are none yet.
@@ -59,7 +59,7 @@ package actor EventLogs: NodeActor {
   private func read(_ request: LogRequest, _ positions: ClusterCursor, isFirstPage: Bool) async -> EventPage {
     let (present, absent) = ([node] + view.ownership.peers, view.ownership.absent)
     var positions = positions
-    if positions.start == nil { positions.start = services.store.time.now }
+    if positions.start == nil { positions.start = core.store.time.now }
     // Each pair is the node to ask and the node whose log it reads.
     var requests = present.map { ($0, $0) }
     // This node may be able to read the logs of the nodes that are gone.
@@ -100,7 +100,7 @@ package actor EventLogs: NodeActor {
   private func formerMembers(
     besides members: [NodeName], _ positions: inout ClusterCursor
   ) async throws(JobStoreError) -> [NodeName] {
-    guard let store = services.store.asShared else { return [] }
+    guard let store = core.store.asShared else { return [] }
     var unread: [NodeName] = []
     var ends = try await store.logEnds()
     // A position in a log that does not exist is from another store. Reading there expires the cursor.
@@ -145,7 +145,7 @@ package actor EventLogs: NodeActor {
     repeat {
       let page = try? await router.ask(request.node, within: limit, "events") { try await $0.call(Calls.log, request) }
       if let page { return page }
-    } while (try? await services.loop.sleep(for: .seconds(1))) != nil && ContinuousClock.now < deadline
+    } while (try? await core.loop.sleep(for: .seconds(1))) != nil && ContinuousClock.now < deadline
     return nil
   }
 

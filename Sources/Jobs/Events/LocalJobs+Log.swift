@@ -14,7 +14,7 @@ extension LocalJobs {
     while true {
       let from = place
       let page = try await mappingStoreErrors(
-        await services.store.log(of: request.node, from: from, limit: request.limit, matching: request.filter)
+        await core.store.log(of: request.node, from: from, limit: request.limit, matching: request.filter)
       ).only(request.filter)
       let remaining = ContinuousClock.now.duration(to: deadline)
       // `oldest` is set if requested events were pruned, which the caller must learn at once.

@@ -19,7 +19,7 @@ extension LocalJobs {
   private func attach(artifacts id: String, to job: JobID, attempt: Int) async throws(SupervisorError) {
     try await files.attach(artifacts: id, to: job, attempt: attempt)
     // The job may have been offered to its next owner without them.
-    if case .embedded = services.store.kind, services.lifecycle.phase == .stopping, await !local.held.contains(job) {
+    if case .embedded = core.store.kind, core.lifecycle.phase == .stopping, await !local.held.contains(job) {
       throw .awaitingOwner(job)
     }
   }
@@ -39,7 +39,7 @@ extension LocalJobs {
     calls.serve(Calls.chunks) { names, id in try await jobs.files.chunks(names, ofSet: id) }
     calls.serve(Calls.fileState) { id, scope in
       // With a store for each node, only the read reveals that a job has lost its id to a duplicate.
-      let running = jobs.services.store.asShared == nil ? nil : await jobs.files.runningRecord(id)
+      let running = jobs.core.store.asShared == nil ? nil : await jobs.files.runningRecord(id)
       let record = if let running { running } else { try await jobs.record(id) }
       try scope.check(record.job)
       return try await jobs.files.state(of: record)

@@ -21,7 +21,7 @@ package final class RoutedAttemptFiles: AttemptFiles {
     (self.files, self.job, self.lease, self.attempt) = (files, job, lease, attempt)
   }
 
-  private var isStoreShared: Bool { files.router.services.store.asShared != nil }
+  private var isStoreShared: Bool { files.router.core.store.asShared != nil }
 
   package func limits() -> FileLimits { files.limits }
   package func isTransient(_ error: any Error) -> Bool { (error as? SupervisorError)?.isTransient ?? false }
@@ -91,7 +91,7 @@ package final class RoutedAttemptFiles: AttemptFiles {
     }
     let artifacts = try await files.artifacts(of: source)
     var masked: MaskCounts?
-    if !source.attachments.secretEnvironment.isEmpty || files.router.local.overrides.deployments[source.runner] != nil {
+    if !source.attachments.secretEnvironment.isEmpty || files.router.local.catalog.deployments[source.runner] != nil {
       masked = try await files.routing.details(id, of: .all).history.masked(inAttempt: source.attempt)
     }
     func file(_ path: String, size: Int, masked: Int) -> InputGroup {

@@ -3,12 +3,12 @@ import EventLoop
 
 /// Lists the jobs of the whole cluster: pages of all nodes, merged by the time of creation, newest first.
 package actor JobLists: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   nonisolated let router: Router
   nonisolated let routing: any JobRouting
 
-  package init(_ services: NodeServices, _ router: Router, _ routing: any JobRouting) {
-    self.services = services
+  package init(_ core: NodeCore, _ router: Router, _ routing: any JobRouting) {
+    self.core = core
     self.router = router
     self.routing = routing
   }

@@ -13,7 +13,7 @@ extension [JobEvent] {
 extension LocalJobs {
   /// Returns each job's site, or `nil` if this node's store cannot provide it.
   func executionSites(of ids: [JobID]) async -> [String?] {
-    let store = services.store
+    let store = core.store
     return await ids.concurrentMap(atOnce: 256) { (id) async -> String? in try? await store.history(id).executionSite }
   }
 }

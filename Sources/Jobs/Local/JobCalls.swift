@@ -103,7 +103,7 @@ extension LocalJobs {
     }
     calls.serve(Calls.executionSites) { ids in await jobs.executionSites(of: ids) }
     calls.serve(Calls.neededJobs) { ids in
-      try await mappingStoreErrors(await jobs.services.store.dependencies(among: ids))
+      try await mappingStoreErrors(await jobs.core.store.dependencies(among: ids))
     }
     calls.serve(Calls.shortfall) { claim in await jobs.reasons.shortfalls.ownShortfall(of: claim) }
   }

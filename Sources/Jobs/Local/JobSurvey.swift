@@ -22,13 +22,13 @@ extension QueueWait: WireValue {
 
 /// Supplies this node's part of counts, waits and schedule outcomes.
 package actor JobSurvey: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
 
-  init(_ services: NodeServices) { self.services = services }
+  init(_ core: NodeCore) { self.core = core }
 
   /// Counts the matching jobs, up to `query.limit` for each state unless the store knows the total.
   func count(_ query: JobQuery) async throws(JobStoreError) -> JobCounts {
-    let (store, statuses) = (services.store, query.status.map { [$0] } ?? JobStatus.allCases)
+    let (store, statuses) = (core.store, query.status.map { [$0] } ?? JobStatus.allCases)
     var (found, limit) = (JobCounts(), min(query.limit, 1 << 30))
     if query.callerID == nil, query.contextID == nil, query.minimumAttempts == nil, query.createdFrom == nil,
       query.createdBefore == nil
@@ -48,8 +48,8 @@ package actor JobSurvey: NodeActor {
   /// Returns the totals that the store keeps, without those that it cannot supply in time.
   private func totals(of runners: [RunnerName]) async -> [JobStatus: Int] {
     var totals: [JobStatus: Int] = [:]
-    totals[.queued] = try? await services.store.countWaiting(of: runners)
-    guard let counts = try? await services.store.endedJobs(of: runners).values, !counts.contains(where: \.isLowerBound)
+    totals[.queued] = try? await core.store.countWaiting(of: runners)
+    guard let counts = try? await core.store.endedJobs(of: runners).values, !counts.contains(where: \.isLowerBound)
     else { return totals }
     let ended = counts.reduce(EndedJobs(), +)
     (totals[.completed], totals[.failed], totals[.timeout]) = (ended.completed, ended.failed, ended.timeout)
@@ -64,7 +64,7 @@ package actor JobSurvey: NodeActor {
       guard let since = await hosted[name]?.queue.waitingSince(), oldest.map({ since < $0.since }) ?? true else {
         continue
       }
-      let age = services.store.time.now.milliseconds - since.milliseconds
+      let age = core.store.time.now.milliseconds - since.milliseconds
       oldest = QueueWait(runner: name, since: since, milliseconds: Int(max(0, age)))
     }
     return oldest
@@ -74,8 +74,8 @@ package actor JobSurvey: NodeActor {
   package func jobs(of schedules: [ScheduleName], until time: Int64? = nil, limit: Int) async throws(JobStoreError)
     -> [JobSummary]
   {
-    let latest = time ?? ScheduleRun.latestTime(at: services.store.time.now.milliseconds / 1000)
-    return try await services.store.datedJobs(
+    let latest = time ?? ScheduleRun.latestTime(at: core.store.time.now.milliseconds / 1000)
+    return try await core.store.datedJobs(
       prefixes: schedules.map { "\($0)@" }, times: (Schedule.idSuffix(at: 0), Schedule.idSuffix(at: latest)),
       limit: min(max(limit, 1), ScheduleRun.maximumKept))
   }

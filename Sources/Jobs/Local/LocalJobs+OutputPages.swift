@@ -2,11 +2,11 @@
 
 extension LocalJobs {
   func outputPage(of id: JobID, from place: PiecePlace) async throws(SupervisorError) -> OutputPage {
-    try await mappingStoreErrors(await services.store.outputPage(of: id, from: place, bytes: OutputPage.bytes))
+    try await mappingStoreErrors(await core.store.outputPage(of: id, from: place, bytes: OutputPage.bytes))
   }
 
   package func add(_ page: OutputPage, to id: JobID) async throws(SupervisorError) {
-    try await mappingStoreErrors(await services.store.add(page, to: id))
+    try await mappingStoreErrors(await core.store.add(page, to: id))
   }
 
 }

@@ -2,7 +2,7 @@ import EventLoop
 
 /// Carries out calls about the jobs in this node's store, by passing each to the runner that is responsible.
 package actor LocalJobs: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   nonisolated let ownership: any RunnerOwnership
   /// `nil` unless other nodes have stores of their own.
   nonisolated let admission: ClusterAdmission?
@@ -11,11 +11,11 @@ package actor LocalJobs: NodeActor {
   nonisolated var tail: EventLogTail { local.tail }
 
   package init(
-    _ services: NodeServices, _ ownership: any RunnerOwnership, admission: ClusterAdmission?, reasons: WaitReasons
+    _ core: NodeCore, _ ownership: any RunnerOwnership, admission: ClusterAdmission?, reasons: WaitReasons
   ) {
     self.reasons = reasons
-    survey = JobSurvey(services)
-    self.services = services
+    survey = JobSurvey(core)
+    self.core = core
     self.ownership = ownership
     self.admission = admission
   }
@@ -23,14 +23,14 @@ package actor LocalJobs: NodeActor {
   /// Queues jobs that were created, in this order.
   /// - Returns: each job's error, or `nil` if it was accepted.
   func start(_ jobs: [Job]) async -> [SupervisorError?] {
-    await BatchTurn.failures(of: jobs, on: services.loop, yieldingEvery: Self.batchJobs) {
+    await BatchTurn.failures(of: jobs, on: core.loop, yieldingEvery: Self.batchJobs) {
       (job) async throws(SupervisorError) in
       try await self.start(job)
     }
   }
 
   private func start(_ job: Job) async throws(SupervisorError) {
-    try services.lifecycle.refuseIfStopping()
+    try core.lifecycle.refuseIfStopping()
     do throws(SupervisorError) {
       let runner = try await local.runner(job.runner)
       if job.takesKeyWhenQueued { return try await start(record(job.id), by: runner) }
@@ -54,14 +54,14 @@ package actor LocalJobs: NodeActor {
   }
 
   func start(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
-    try services.lifecycle.refuseIfStopping()
+    try core.lifecycle.refuseIfStopping()
     let record = try await ordinaryRecord(id, scope)
     try await start(record, by: runner(of: record, scope))
   }
 
   /// Like `start`, but also cancels the wait for the job's scheduled time (`runAt`) or for the end of a backoff.
   func startNow(_ id: JobID, of scope: JobScope) async throws(SupervisorError) {
-    try services.lifecycle.refuseIfStopping()
+    try core.lifecycle.refuseIfStopping()
     let record = try await ordinaryRecord(id, scope)
     let runner = try await runner(of: record, scope)
     if record.job.takesKeyAtStart { try await start(record, by: runner) }
@@ -89,15 +89,15 @@ package actor LocalJobs: NodeActor {
     let id = record.job.id
     if let runner = await local.runners[record.job.runner] { return try await runner.delete(id) }
     try await refuseIfMoving(record)
-    try await mappingStoreErrors(await services.store.delete(id))
+    try await mappingStoreErrors(await core.store.delete(id))
   }
 
   /// Requeues a finished job, and transfers it if another node owns its runner.
   package func retry(_ id: JobID, of scope: JobScope, timeout: Double? = nil) async throws(SupervisorError) {
-    try services.lifecycle.refuseIfStopping()
+    try core.lifecycle.refuseIfStopping()
     let record = try await ordinaryRecord(id, scope)
     let job = record.job
-    if record.status.isFinal, let deadline = job.options?.startBefore, deadline <= services.store.time.now {
+    if record.status.isFinal, let deadline = job.options?.startBefore, deadline <= core.store.time.now {
       throw .nodeUnavailable(nil, "the start_before of job \"\(id)\" (\(deadline)) has passed; submit a new job")
     }
     guard let admission else { return try await retry(job, timeout: timeout) }
@@ -123,7 +123,7 @@ package actor LocalJobs: NodeActor {
 
   /// Changes a closing job, and none of its steps.
   package func change(closingJob id: JobID, _ change: ClosingChange) async throws(SupervisorError) {
-    if change == .start || change == .retry { try services.lifecycle.refuseIfStopping() }
+    if change == .start || change == .retry { try core.lifecycle.refuseIfStopping() }
     let record = try await record(id)
     guard record.job.steps != nil else { throw .outOfScope(id) }
     switch change {
@@ -138,16 +138,16 @@ package actor LocalJobs: NodeActor {
   func details(_ id: JobID, of scope: JobScope) async throws(SupervisorError) -> JobDetails {
     let record = try await record(id)
     try scope.check(record.job)
-    let history = try await mappingStoreErrors(await services.store.history(id))
+    let history = try await mappingStoreErrors(await core.store.history(id))
     return JobDetails(
-      record: record, history: history, node: services.node, waiting: await reasons.reasonForWaiting(record, in: scope))
+      record: record, history: history, node: core.node, waiting: await reasons.reasonForWaiting(record, in: scope))
   }
 
   func summary(_ id: JobID) async throws(SupervisorError) -> JobSummary { JobSummary(try await record(id)) }
 
   /// Looks up several jobs for a peer.
   func summaries(_ ids: [JobID]) async -> [JobSummary?] {
-    await services.store.summaries(ids).map { $0.flatMap { isHidden($0.id) ? nil : $0 } }
+    await core.store.summaries(ids).map { $0.flatMap { isHidden($0.id) ? nil : $0 } }
   }
 
   /// Whether the local job with this id has lost it to a job on another node.
@@ -171,7 +171,7 @@ package actor LocalJobs: NodeActor {
     await ownership.prepareWait(for: id)
     if scope != .all { try scope.check(try await record(id).job) }
     let record: JobRecord
-    do throws(JobStoreError) { record = try await services.store.finished(id) } catch {
+    do throws(JobStoreError) { record = try await core.store.finished(id) } catch {
       if case .notFound = error { try ownership.refuseIfMoving(id) }
       throw .store(error)
     }
@@ -183,9 +183,9 @@ package actor LocalJobs: NodeActor {
   package func query(_ query: JobQuery) async throws(SupervisorError) -> JobPage {
     _ = await ownership.waitForArrivals(of: query.runner)
     if query.minimumAttempts != nil {
-      return try await mappingStoreErrors(await PagedScan(store: services.store).page(query))
+      return try await mappingStoreErrors(await PagedScan(store: core.store).page(query))
     }
-    return try await mappingStoreErrors(await services.store.query(query))
+    return try await mappingStoreErrors(await core.store.query(query))
   }
 
   /// Returns a job's output so far. Long-polls if there is nothing new and the job may still write more.
@@ -226,7 +226,7 @@ package actor LocalJobs: NodeActor {
   private func read(
     _ request: OutputRequest, of record: JobRecord, attempt: Int, isFinal: Bool
   ) async throws(SupervisorError) -> (part: OutputPart, signal: ChangeSignal?, seen: UInt64) {
-    let (id, store) = (record.job.id, services.store)
+    let (id, store) = (record.job.id, core.store)
     let nothing = request.part(of: JobOutput(), attempt: min(attempt, record.attempt), isFinal: isFinal)
     guard record.status == .running, attempt == record.attempt, let runner = await local.held.holder(of: id) else {
       // An attempt that does not exist has no output.
@@ -249,7 +249,7 @@ package actor LocalJobs: NodeActor {
 
   package func record(_ id: JobID) async throws(SupervisorError) -> JobRecord {
     if isHidden(id) { throw .store(.notFound(id)) }
-    do throws(JobStoreError) { return try await services.store.record(id) } catch {
+    do throws(JobStoreError) { return try await core.store.record(id) } catch {
       if case .notFound = error { try ownership.refuseIfMoving(id) }
       throw .store(error)
     }

@@ -5,18 +5,18 @@ import Gossip
 /// Routes calls about jobs when each node has its own store: a new job goes to its runner's owner, and an existing one
 /// is searched for among all nodes.
 package actor EmbeddedRouting: NodeActor, JobRouting {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private let router: Router
   private let jobs: LocalJobs
   private let batches: SummaryBatches
   /// Where jobs of other nodes were found.
   private var locations = LocationCache()
 
-  package init(_ services: NodeServices, _ router: Router, _ jobs: LocalJobs) {
-    self.services = services
+  package init(_ core: NodeCore, _ router: Router, _ jobs: LocalJobs) {
+    self.core = core
     self.router = router
     self.jobs = jobs
-    batches = SummaryBatches(services.peers, tasks: services.tasks, on: services.loop)
+    batches = SummaryBatches(core.peers, tasks: core.tasks, on: core.loop)
   }
 
   package nonisolated var storeHasAllJobs: Bool { !router.isClustered }
@@ -270,7 +270,7 @@ package actor EmbeddedRouting: NodeActor, JobRouting {
     let peers = view.ownership.peers.filter { $0 != asked }
     var missing = view.ownership.absent
     // Until it has joined, a node may not know the member that has the job.
-    let isJoining = services.lifecycle.phase == .joining
+    let isJoining = core.lifecycle.phase == .joining
     let holder = await withTaskGroup(of: (NodeName, Bool?).self) { group -> NodeName? in
       for peer in peers {
         group.addTask {

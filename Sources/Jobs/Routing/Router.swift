@@ -5,7 +5,7 @@ import Synchronization
 
 /// Sends calls to a node, to the owner of a runner or to many nodes. This node is called like any other.
 package actor Router: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private let placement: PlacementLoop
   /// Serves the calls to this node for as long as it is kept.
   nonisolated let server: CallServer
@@ -15,11 +15,11 @@ package actor Router: NodeActor {
   package nonisolated let isClustered: Bool
   package nonisolated let failures = Mutex(RoutingFailures())
 
-  package init(_ services: NodeServices, _ placement: PlacementLoop, _ calls: CallTable, isClustered: Bool) {
-    self.services = services
+  package init(_ core: NodeCore, _ placement: PlacementLoop, _ calls: CallTable, isClustered: Bool) {
+    self.core = core
     self.placement = placement
-    server = services.peers.system.serve(calls)
-    own = Peer(services.node, in: services.peers.system, within: nil)
+    server = core.peers.system.serve(calls)
+    own = Peer(core.node, in: core.peers.system, within: nil)
     self.isClustered = isClustered
   }
 
@@ -40,7 +40,7 @@ package actor Router: NodeActor {
   /// The node on which a runner lives.
   package nonisolated func owner(of name: RunnerName) throws(SupervisorError) -> NodeName {
     guard let claim = view.claim(of: name) else {
-      throw isClustered && services.lifecycle.phase == .joining ? .joining : .runnerNotFound(name)
+      throw isClustered && core.lifecycle.phase == .joining ? .joining : .runnerNotFound(name)
     }
     return claim.ownerName
   }

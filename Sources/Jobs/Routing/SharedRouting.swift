@@ -7,7 +7,7 @@ import Logging
 ///
 /// If the owner is unreachable, this node writes a new job to the store itself, and the store notifies the owner.
 package actor SharedRouting: NodeActor, JobRouting {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private let shared: any ClusterStore
   private let placement: PlacementLoop
   private let router: Router
@@ -16,10 +16,10 @@ package actor SharedRouting: NodeActor, JobRouting {
   private var formerOwners = LocationCache()
 
   package init(
-    _ services: NodeServices, _ shared: any ClusterStore, _ placement: PlacementLoop, _ router: Router,
+    _ core: NodeCore, _ shared: any ClusterStore, _ placement: PlacementLoop, _ router: Router,
     _ jobs: LocalJobs
   ) {
-    self.services = services
+    self.core = core
     self.shared = shared
     self.placement = placement
     self.router = router
@@ -187,7 +187,7 @@ package actor SharedRouting: NodeActor, JobRouting {
   /// Only the database records where a lease has moved, so while that is down, all members are asked. They are spared
   /// once the runner's owner or the node lease is gone, when every renewal would ask in vain.
   private func renewWithoutStore(_ lease: WorkLease, within limit: Duration) async -> RenewalState? {
-    guard await shared.unavailability() != nil, !services.lifecycle.isSuspended,
+    guard await shared.unavailability() != nil, !core.lifecycle.isSuspended,
       let claim = view.claim(of: lease.runner), view.isPresent(claim.owner)
     else { return nil }
     let answers = await router.askMembers(within: limit) { ($0.name, try await $0.call(Calls.renew, lease)) }
@@ -300,7 +300,7 @@ package actor SharedRouting: NodeActor, JobRouting {
       } catch { throw .store(error) }
     }
     guard case .existed(let present) = creation else {
-      return services.logger.info(
+      return core.logger.info(
         "wrote a job directly to the store, because the owner of its runner is unreachable",
         metadata: ["job": "\(job.id)", "runner": "\(job.runner)", "owner": "\(claim.owner.rawValue)"])
     }

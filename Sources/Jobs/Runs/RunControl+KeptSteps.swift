@@ -4,7 +4,7 @@ extension RunControl {
   /// Returns a run that is resumed, with each completed step as it is stored if its result is still valid. Otherwise a
   /// change such as a longer timeout would conflict with that step.
   func keepingCompletedSteps(of run: TemplateRun) async throws(SupervisorError) -> TemplateRun {
-    let stored = await run.steps.concurrentMap(atOnce: 64, on: router.services.loop) {
+    let stored = await run.steps.concurrentMap(atOnce: 64, on: router.core.loop) {
       step -> Result<JobRecord?, SupervisorError> in
       await Result.of { () async throws(SupervisorError) in try await record(step.id) }
     }

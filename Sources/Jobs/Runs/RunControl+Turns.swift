@@ -4,7 +4,7 @@ import EventLoop
 
 extension RunControl {
   var notes: RunNotes { schedules.runNotes }
-  var now: Int64 { router.services.store.time.now.milliseconds / 1000 }
+  var now: Int64 { router.core.store.time.now.milliseconds / 1000 }
 
   /// Returns the schedule that has created a job or its run, which may have been deleted.
   package static func schedule(of job: Job) -> ScheduleName? {

@@ -44,13 +44,13 @@ package struct RunControl: Sendable {
   package func submit(run: TemplateRun, starts: Bool = true, resuming scope: JobScope? = nil)
     async throws(SupervisorError)
   {
-    try router.services.lifecycle.requireOpen()
+    try router.core.lifecycle.requireOpen()
     guard !run.steps.isEmpty else {
       return try RunSubmission.throwFirst(await submissions.submit([run.root], starts: true))
     }
     let submission = RunSubmission(stores: self, run: scope == nil ? run : try await keepingCompletedSteps(of: run))
     // A task of its own, so that a client which hangs up leaves no partial run.
-    let writing = Task(executorPreference: router.services.loop) { () async -> SupervisorError? in
+    let writing = Task(executorPreference: router.core.loop) { () async -> SupervisorError? in
       do throws(SupervisorError) {
         if let scope { try await submission.reopen(of: scope) }
         // A schedule starts only the runs that need not wait, so any other is a client's.
@@ -79,7 +79,7 @@ package struct RunControl: Sendable {
       (query.cursor, query.limit) = (page.next, 1000)
     } while query.cursor != nil && listed.count < ids.count
     // A list can miss a job that is moving.
-    let found = await ids.concurrentMap(atOnce: 64, on: router.services.loop) {
+    let found = await ids.concurrentMap(atOnce: 64, on: router.core.loop) {
       [listed] step -> Result<JobRecord, SupervisorError> in
       if let record = listed[step] { return .success(record) }
       return await Result.of { () async throws(SupervisorError) in try await routing.record(step, of: .all) }

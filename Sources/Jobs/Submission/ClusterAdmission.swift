@@ -13,12 +13,12 @@ package final class ClusterAdmission: NodeComponent {
     case refused(SupervisorError)
   }
 
-  package let services: NodeServices
+  package let core: NodeCore
   let names: NameReservations
   let duplicates: DuplicateJobs
 
-  package init(_ services: NodeServices, _ names: NameReservations, _ duplicates: DuplicateJobs) {
-    self.services = services
+  package init(_ core: NodeCore, _ names: NameReservations, _ duplicates: DuplicateJobs) {
+    self.core = core
     self.names = names
     self.duplicates = duplicates
   }
@@ -40,7 +40,7 @@ package final class ClusterAdmission: NodeComponent {
         return try await write(verdicts)
       }
       names.release(reservation)
-      try? await services.loop.sleep(for: pause.current)
+      try? await core.loop.sleep(for: pause.current)
       waited += pause.next()
     }
   }
@@ -83,7 +83,7 @@ package final class ClusterAdmission: NodeComponent {
       // A created job is on its way to this node, its runner's owner, and can only be started here.
       refusal = record == nil || record?.job == job ? refusal ?? .moving(job.id, to: node) : .store(.conflict(job.id))
     }
-    if let present = try? await services.store.record(job.id) {
+    if let present = try? await core.store.record(job.id) {
       // A repeated call needs the key only if it starts the job.
       guard starts, present.status == .created, job.takesKeyAtStart else { return .local }
     } else if let refusal {

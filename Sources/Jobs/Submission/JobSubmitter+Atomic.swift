@@ -54,10 +54,10 @@ extension JobSubmitter {
 
   /// - Returns: the error of each job that is at fault.
   private func write(_ jobs: [Job], starts: Bool) async throws(SupervisorError) -> [SupervisorError?] {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     var owners: [NodeName: [Int]] = [:]
     for (index, job) in jobs.enumerated() { owners[try router.owner(of: job.runner), default: []].append(index) }
-    let isShared = services.store.asShared != nil
+    let isShared = core.store.asShared != nil
     if owners.count == 1, let owner = owners.keys.first {
       let errors = await send(jobs, starts ? .submitTogether : .createTogether, to: owner)
       // Whether or not a lost owner has written the jobs, their ids prevent a second copy.
@@ -67,7 +67,7 @@ extension JobSubmitter {
     let invalid = await validate(jobs, owners)
     guard invalid.allSatisfy({ $0 == nil }) else { return invalid }
     switch try await AtomicSubmission(
-      callers: local.callers, uniqueKeys: local.uniqueKeys, loop: local.loop, store: services.store, starts: starts,
+      callers: local.callers, uniqueKeys: local.uniqueKeys, loop: local.loop, store: core.store, starts: starts,
       generations: nil
     ).write(jobs) {
     case .refused(let errors): return errors

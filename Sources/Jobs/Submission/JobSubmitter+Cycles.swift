@@ -41,12 +41,12 @@ extension JobSubmitter {
   /// Looks up the dependencies of the unfinished jobs among `ids`. Returns what was found by the deadline.
   /// A shared store may be far away, so it also returns those of the jobs that they wait for.
   private func predecessors(of ids: [JobID], until deadline: ContinuousClock.Instant) async -> [JobID: [JobID]] {
-    if let store = services.store.asShared {
-      let found = await services.loop.withTimeout(max(.zero, deadline - .now)) { [services] () -> [JobID: [JobID]] in
+    if let store = core.store.asShared {
+      let found = await core.loop.withTimeout(max(.zero, deadline - .now)) { [core] () -> [JobID: [JobID]] in
         do throws(JobStoreError) {
           return try await store.dependencies(startingAt: ids, limit: Self.maximumLookups)
         } catch {
-          services.logger.debug("cannot search for a dependency cycle", metadata: ["reason": "\(error)"])
+          core.logger.debug("cannot search for a dependency cycle", metadata: ["reason": "\(error)"])
           return [:]
         }
       }
@@ -64,7 +64,7 @@ extension JobSubmitter {
         }
       }
       group.addTask {
-        try? await self.services.loop.sleep(for: max(.zero, deadline - .now))
+        try? await self.core.loop.sleep(for: max(.zero, deadline - .now))
         return .timedOut
       }
       var (found, missing): ([JobID: [JobID]], Int) = ([:], ids.count)

@@ -3,12 +3,12 @@ import EventLoop
 /// Submits new jobs, batched by owner. If an owner has lost the runner or is unreachable, its jobs are retried
 /// individually, as single calls.
 package actor JobSubmitter: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   nonisolated let router: Router
   nonisolated let routing: any JobRouting
 
-  package init(_ services: NodeServices, _ router: Router, _ routing: any JobRouting) {
-    self.services = services
+  package init(_ core: NodeCore, _ router: Router, _ routing: any JobRouting) {
+    self.core = core
     self.router = router
     self.routing = routing
   }
@@ -37,7 +37,7 @@ package actor JobSubmitter: NodeActor {
   /// clients.
   /// - Parameter index: the position of the element that the caller is about to handle.
   package nonisolated func yieldBetweenBatches(at index: Int) async {
-    if index > 0, index.isMultiple(of: Self.batchJobs) { await services.loop.yieldToIO() }
+    if index > 0, index.isMultiple(of: Self.batchJobs) { await core.loop.yieldToIO() }
   }
 
   private func carryOut(_ operation: BulkOperation, with jobs: [Job]) async -> [SupervisorError?] {
@@ -51,7 +51,7 @@ package actor JobSubmitter: NodeActor {
       if blocked.contains(job.id) {
         errors[index] = Self.cycleError
       } else if let owner = try? router.owner(of: job.runner), view.isPresent(owner.member),
-        (try? services.lifecycle.requireOpen()) != nil
+        (try? core.lifecycle.requireOpen()) != nil
       {
         indices[owner, default: []].append(index)
       } else {
@@ -156,7 +156,7 @@ package actor JobSubmitter: NodeActor {
       }
       rest = rest.dropFirst(part.count)
       // Serve other clients between the end of one batch and the start of the next.
-      if !answers.isEmpty { await services.loop.yieldToIO() }
+      if !answers.isEmpty { await core.loop.yieldToIO() }
       let sent = part.map { jobs[$0] }
       do throws(SupervisorError) {
         let errors = try await router.ask(owner, "\(sent.count) jobs") {
@@ -187,19 +187,19 @@ package actor JobSubmitter: NodeActor {
   package func forEachJob(
     _ ids: [JobID], _ body: @escaping @Sendable (JobID) async throws(SupervisorError) -> Void
   ) async -> [SupervisorError?] {
-    await BatchTurn.failures(of: ids, atOnce: Self.maximumConcurrentCalls, on: services.loop, body)
+    await BatchTurn.failures(of: ids, atOnce: Self.maximumConcurrentCalls, on: core.loop, body)
   }
 
   /// Stores a job without enqueuing it. Repeating the call with an identical job has no effect.
   package func create(_ job: Job) async throws(SupervisorError) {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     if job.options?.after.isEmpty == false { try await refuseCycle(job) }
     do { try await routing.create(job) } catch { throw router.forClient(error) }
   }
 
   /// Creates and enqueues a job, then waits for its result.
   package nonisolated func run(_ job: Job) async throws(SupervisorError) -> JobResult {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     if job.options?.after.isEmpty == false { try await refuseCycle(job) }
     return try await router.outlastingRestarts { () async throws(SupervisorError) in try await routing.run(job) }
   }
@@ -215,13 +215,13 @@ package actor JobSubmitter: NodeActor {
   }
 
   private func submit(alone job: Job) async throws(SupervisorError) {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     do { try await routing.submit(job) } catch { throw router.forClient(error) }
   }
 
   /// Queues one job. If it closes a run, the steps are among the same jobs.
   private func start(alone job: Job) async throws(SupervisorError) {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     do throws(SupervisorError) {
       if job.steps == nil { return try await routing.start(job.id, of: JobScope(runners: [job.runner])) }
       try await routing.askHolder(of: job.id) { try await $0.call(Calls.changeClosingJob, (job.id, .start)) }

@@ -47,7 +47,7 @@ extension LocalJobs {
       try await self.write(job, starts: true, verdicts[0])
     }
     if let ended { return ended.outcome }
-    return try await mappingStoreErrors(await services.store.finished(job.id)).outcome
+    return try await mappingStoreErrors(await core.store.finished(job.id)).outcome
   }
 
   /// Creates jobs and, if `starts` is set, enqueues them in order, batched into a few transactions.
@@ -73,18 +73,18 @@ extension LocalJobs {
       }
     }
     // A round trip may take long, so the next batch does not wait for the commit of the last.
-    if jobs.count > Self.batchJobs, services.store.isRemote {
-      return await BatchTurn.failures(of: Array(jobs.indices), on: services.loop, yieldingEvery: Self.batchJobs, write)
+    if jobs.count > Self.batchJobs, core.store.isRemote {
+      return await BatchTurn.failures(of: Array(jobs.indices), on: core.loop, yieldingEvery: Self.batchJobs, write)
     }
     var errors: [SupervisorError?] = []
     while errors.count < jobs.count {
-      if !errors.isEmpty { await services.loop.yieldToIO() }
+      if !errors.isEmpty { await core.loop.yieldToIO() }
       let batch = Array(jobs.indices.dropFirst(errors.count).prefix(Self.batchJobs))
       // Only the lookup of a unique key lets later jobs overtake.
       if batch.contains(where: { jobs[$0].options?.unique != nil }) {
-        errors += await BatchTurn.failures(of: batch, on: services.loop, write)
+        errors += await BatchTurn.failures(of: batch, on: core.loop, write)
       } else {
-        errors += await failures(of: batch, on: services.loop, write)
+        errors += await failures(of: batch, on: core.loop, write)
       }
     }
     return errors
@@ -105,7 +105,7 @@ extension LocalJobs {
   }
 
   private func runner(ofNew job: Job) async throws(SupervisorError) -> Runner {
-    try services.lifecycle.refuseIfStopping()
+    try core.lifecycle.refuseIfStopping()
     try ownership.refuseIfMoving(job.id)
     return try await local.runner(job.runner)
   }
@@ -116,7 +116,7 @@ extension LocalJobs {
     var errors = [SupervisorError?](repeating: nil, count: jobs.count)
     for (index, job) in jobs.enumerated() {
       // Other clients are served meanwhile.
-      if index % 256 == 255 { await services.loop.yieldToIO() }
+      if index % 256 == 255 { await core.loop.yieldToIO() }
       do throws(SupervisorError) { _ = try await local.runner(job.runner).check(job) } catch { errors[index] = error }
     }
     return errors
@@ -151,7 +151,7 @@ extension LocalJobs {
       generations[job.runner] = await runner.queue.generation
     }
     let submission = AtomicSubmission(
-      callers: local.callers, uniqueKeys: local.uniqueKeys, loop: local.loop, store: services.store, starts: starts,
+      callers: local.callers, uniqueKeys: local.uniqueKeys, loop: local.loop, store: core.store, starts: starts,
       generations: generations)
     switch try await submission.write(jobs) {
     case .refused(let errors): return errors

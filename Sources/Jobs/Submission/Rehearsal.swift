@@ -11,7 +11,7 @@ extension JobSubmitter {
     var errors = await check(jobs)
     guard let deleted, errors.allSatisfy({ $0 == nil }) else { return errors }
     let gone = Set(deleted)
-    let isNew = await jobs.concurrentMap(atOnce: 64, on: services.loop) { job -> Bool in
+    let isNew = await jobs.concurrentMap(atOnce: 64, on: core.loop) { job -> Bool in
       if gone.contains(job.id) { return true }
       return (try? await self.routing.summary(job.id)) == nil
     }
@@ -49,7 +49,7 @@ extension LocalJobs {
   func rehearse(_ jobs: [Job], storing runners: [RunnerName], without deleted: [JobID]) async throws(SupervisorError)
     -> [SupervisorError?]
   {
-    let (store, gone) = (services.store, Set(deleted))
+    let (store, gone) = (core.store, Set(deleted))
     var errors = [SupervisorError?](repeating: nil, count: jobs.count)
     let keyed = jobs.enumerated().compactMap { index, job in (job.options?.unique).map { (index: index, key: $0) } }
     let holders = try await keyed.concurrentMapUntilFailure(atOnce: 256) { (entry) async throws(SupervisorError) in

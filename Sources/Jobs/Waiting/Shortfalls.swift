@@ -8,7 +8,7 @@ extension Calls {
 
 /// Asks nodes who holds the resources that a waiting job lacks.
 actor Shortfalls: NodeActor {
-  nonisolated let services: NodeServices
+  nonisolated let core: NodeCore
   /// Clients may look up thousands of waiting jobs of one size, so calls are shared until `expiry`.
   private var calls: [Query: Task<Shortfall?, Never>] = [:]
   private var expiry = ContinuousClock.now
@@ -22,7 +22,7 @@ actor Shortfalls: NodeActor {
   /// A silent peer must not hold up `job.get` for long.
   private static var timeout: Duration { .milliseconds(500) }
 
-  init(_ services: NodeServices) { self.services = services }
+  init(_ core: NodeCore) { self.core = core }
 
   func ownShortfall(of claim: SlotClaim) -> Shortfall { local.execution.slots.allocator.shortfall(of: claim) }
 
@@ -34,7 +34,7 @@ actor Shortfalls: NodeActor {
     let query = Query(node: name, claim: claim)
     let call =
       calls[query]
-      ?? Task(executorPreference: services.loop) { [peers] in
+      ?? Task(executorPreference: core.loop) { [peers] in
         try? await peers.ask(name, within: Self.timeout, "resources") { try await $0.call(Calls.shortfall, claim) }
       }
     calls[query] = call

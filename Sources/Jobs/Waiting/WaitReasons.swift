@@ -11,12 +11,12 @@ package protocol ExecutingNodes: Actor {
 
 /// Explains why the jobs of this node's runners wait.
 package actor WaitReasons: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   let offers: any ExecutingNodes
   nonisolated let shortfalls: Shortfalls
 
-  package init(_ services: NodeServices, offers: any ExecutingNodes) {
-    (self.services, self.offers, shortfalls) = (services, offers, Shortfalls(services))
+  package init(_ core: NodeCore, offers: any ExecutingNodes) {
+    (self.core, self.offers, shortfalls) = (core, offers, Shortfalls(core))
   }
 
   /// - Parameters:
@@ -41,10 +41,10 @@ package actor WaitReasons: NodeActor {
       return "queue \(runner.queue.name) is on hold: \(reason)"
     }
     guard await runner.state == .running else { return "runner \(name) is stopped" }
-    if local.overrides.isHeld { return RestoreHold.notice }
-    if services.lifecycle.isPausedForMove { return NodeLifecycle.moveNotice }
+    if local.catalog.isHeld { return RestoreHold.notice }
+    if core.lifecycle.isPausedForMove { return NodeLifecycle.moveNotice }
     if let note = local.runNotes.withholding(record.job.id) { return note.reasonForWaiting }
-    if local.overrides[name].isPaused { return "runner \(name) is paused" }
+    if local.catalog[name].isPaused { return "runner \(name) is paused" }
     if let found = await missingResources(of: runner) { return found.cause }
     if let reason = await missingLabels(of: runner) { return reason }
     // What is known of a watched job may not be stored yet.
@@ -56,7 +56,7 @@ package actor WaitReasons: NodeActor {
       return "waiting for job \"\(missing)\", which does not exist\(others.isEmpty ? "" : ", and for \(others)")"
     }
     if !unmet.isEmpty { return "after \(unmet.map(\.rawValue).joined(separator: ", "))" }
-    if let time = record.notBefore, time > services.store.time.now {
+    if let time = record.notBefore, time > core.store.time.now {
       return "\(record.attempt == 0 ? "until" : "in retry backoff until") \(time)"
     }
     let needs = Backlog.Needs(record.job)
@@ -139,7 +139,7 @@ package actor WaitReasons: NodeActor {
     }) {
       return nil
     }
-    let release = local.overrides.deployments.current(of: name).id
+    let release = local.catalog.deployments.current(of: name).id
     return "waiting for \(runner.workers == .cluster ? "a node" : "node \(node)") to prepare release \(release)"
   }
 

@@ -29,7 +29,7 @@ package struct QueueMove: Sendable {
 
 /// Planned maintenance: what a node holds, decommissioning it, and spreading queues.
 package actor ClusterMaintenance: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private nonisolated let router: Router
   private nonisolated let routing: any JobRouting
   private nonisolated let hosting: RunnerHosting
@@ -37,10 +37,10 @@ package actor ClusterMaintenance: NodeActor {
   private nonisolated let membership: Membership
 
   package init(
-    _ services: NodeServices, _ router: Router, _ routing: any JobRouting, _ hosting: RunnerHosting,
+    _ core: NodeCore, _ router: Router, _ routing: any JobRouting, _ hosting: RunnerHosting,
     _ maintenance: NodeMaintenance, _ membership: Membership
   ) {
-    self.services = services
+    self.core = core
     self.router = router
     self.routing = routing
     self.hosting = hosting
@@ -50,7 +50,7 @@ package actor ClusterMaintenance: NodeActor {
 
   /// Moves a runner, with all others of its queue, to another node, without losing or repeating a job.
   package func move(_ name: RunnerName, to target: NodeName) async throws(SupervisorError) {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     guard let claim = view.claim(of: name) else { throw .runnerNotFound(name) }
     try view.requirePresent(target)
     // Keep the target from passing the queue on to a member that joins. An unreachable one fails the move below.
@@ -137,7 +137,7 @@ package actor ClusterMaintenance: NodeActor {
   }
 
   private func memberUnlessDecommissioned(_ target: NodeName) async throws(SupervisorError) -> Member? {
-    if services.lifecycle.phase == .joining { throw .joining }
+    if core.lifecycle.phase == .joining { throw .joining }
     if let member = await view.cluster?.member(target.member) { return member }
     if await view.cluster?.departure(of: target)?.isDecommissioned == true { return nil }
     throw .nodeUnavailable(target, "no member has that name")
@@ -150,12 +150,12 @@ package actor ClusterMaintenance: NodeActor {
 
   /// Spreads the queues evenly over the nodes. Running jobs finish where they are.
   package func rebalance(isDryRun: Bool) async throws(SupervisorError) -> [QueueMove] {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     await hosting.health.survey()
     let ownership = view.ownership
     let names = Dictionary(ownership.claims.map { ($0.value.queueName, $0.key) }, uniquingKeysWith: min)
     let moves = ownership.spread.moves
-    let followers = await services.serviceKeeper.followers(of: Dictionary(moves.map { ($0.queue, $0.to) }) { $1 })
+    let followers = await core.serviceKeeper.followers(of: Dictionary(moves.map { ($0.queue, $0.to) }) { $1 })
     let errors = await failures(of: moves, atOnce: 16) { (move) async throws(SupervisorError) in
       if !isDryRun { try await self.move(names[move.queue]!, to: move.to) }
     }

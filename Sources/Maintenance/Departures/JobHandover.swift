@@ -6,7 +6,7 @@ import EventLoop
 /// A page is durable at the receiver before it is deleted here. An interruption leaves it in both stores, and storing it
 /// again has no effect.
 actor JobHandover: NodeActor {
-  nonisolated let services: NodeServices
+  nonisolated let core: NodeCore
   private let ownership: GossipOwnership
   private let store: any FullEmbeddedStore
   private var isSending = false
@@ -17,11 +17,11 @@ actor JobHandover: NodeActor {
   private static var pageJobs: Int { 256 }
   private static var pageBytes: Int { 4 << 20 }
 
-  init(_ services: NodeServices, _ ownership: GossipOwnership, _ store: any FullEmbeddedStore) {
-    self.services = services
+  init(_ core: NodeCore, _ ownership: GossipOwnership, _ store: any FullEmbeddedStore) {
+    self.core = core
     self.ownership = ownership
     self.store = store
-    turns = Waiters(on: services.loop)
+    turns = Waiters(on: core.loop)
   }
 
   /// Runs a change of a finished job between two pages. Otherwise the receiver's copy would undo it.

@@ -7,7 +7,7 @@ import Logging
 ///
 /// Decommissioning keeps no progress of its own. Each step looks at what is left, so it can be repeated at any time.
 package actor NodeMaintenance: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private let hosting: RunnerHosting
   private let spool: ResultSpool
   /// `nil` with a shared store.
@@ -28,13 +28,13 @@ package actor NodeMaintenance: NodeActor {
   /// For how long one call keeps the decommissioning going.
   private static var stepTime: Duration { .seconds(1) }
 
-  package init(_ services: NodeServices, _ hosting: RunnerHosting, _ spool: ResultSpool, transfers: GossipOwnership?) {
-    self.services = services
+  package init(_ core: NodeCore, _ hosting: RunnerHosting, _ spool: ResultSpool, transfers: GossipOwnership?) {
+    self.core = core
     self.spool = spool
     self.hosting = hosting
-    stepEnds = Waiters(on: services.loop)
-    if let transfers, case .embedded(let store) = services.store.kind {
-      jobs = JobHandover(services, transfers, store)
+    stepEnds = Waiters(on: core.loop)
+    if let transfers, case .embedded(let store) = core.store.kind {
+      jobs = JobHandover(core, transfers, store)
     } else {
       jobs = nil
     }
@@ -52,10 +52,10 @@ package actor NodeMaintenance: NodeActor {
     // Before the queued jobs, among which an attempt may end.
     holdings.running = await local.held.count + local.execution.peerJobs.load(ordering: .relaxed)
     // A drained node's services stop after its jobs, and it is not idle before.
-    if holdings.running == 0, view.ownership.isDrained { holdings.running = await services.serviceKeeper.copyCount() }
+    if holdings.running == 0, view.ownership.isDrained { holdings.running = await core.serviceKeeper.copyCount() }
     // After the copies, which may leave results when they stop.
     holdings.running += await spool.resultCount
-    guard case .embedded(let store) = services.store.kind else { return holdings }
+    guard case .embedded(let store) = core.store.kind else { return holdings }
     do throws(JobStoreError) {
       let (transfers, members) = (try await store.transfers(), view.ownership.members)
       let partners = transfers.incoming.map(\.giver) + transfers.moved.map(\.receiver)
@@ -80,10 +80,10 @@ package actor NodeMaintenance: NodeActor {
   /// - Returns: what the node still holds; `nil` once it is decommissioned.
   func decommission() async throws(SupervisorError) -> NodeHoldings? {
     if state == .resting {
-      try services.lifecycle.requireOpen()
+      try core.lifecycle.requireOpen()
       state = .working
       // In a task of its own, so that a caller who hangs up does not interrupt a page.
-      services.tasks.start { await self.step() }
+      core.tasks.start { await self.step() }
     }
     await stepEnds.waitUnlessCancelled(while: { state == .working }, atMost: Self.stepTime * 2)
     if case .failed(let error) = state {
@@ -108,7 +108,7 @@ package actor NodeMaintenance: NodeActor {
       try await publishDeparture(isDecommissioned: true)
       state = .decommissioned
       do { try await stopNode?() } catch { throw .store(.unavailable("cannot write to disk: \(error)")) }
-      services.logger.notice("node decommissioned")
+      core.logger.notice("node decommissioned")
     } catch {
       state = .failed(error)
     }
@@ -130,14 +130,14 @@ package actor NodeMaintenance: NodeActor {
       guard let jobs else { return true }
       if try await jobs.sendPage(to: heirs[0]) { return false }
       // Webhooks come last, when no job is left that could cause another message.
-      if try await mappingStoreErrors(await services.store.query(JobQuery(limit: 1, parts: []))).jobs.isEmpty {
+      if try await mappingStoreErrors(await core.store.query(JobQuery(limit: 1, parts: []))).jobs.isEmpty {
         let areSent = try await webhooks?.handOver { (messages) async throws(SupervisorError) in
           try await self.send(messages, to: heirs)
         }
         if areSent != false, view.ownership.isDrained { return true }
       }
     }
-    try? await services.loop.sleep(for: .milliseconds(50))
+    try? await core.loop.sleep(for: .milliseconds(50))
     return false
   }
 
@@ -168,7 +168,7 @@ package actor NodeMaintenance: NodeActor {
   }
 
   private func beginAdoption() throws(SupervisorError) {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     // This node may be about to be decommissioned itself.
     if view.ownership.isDrained { throw .store(.unavailable("node \(node) is drained", retryAfterMilliseconds: 1000)) }
     adoptions += 1
@@ -189,7 +189,7 @@ package actor NodeMaintenance: NodeActor {
     guard let cluster = view.cluster, let me = await cluster.member(node.member) else { return }
     let departure = Departure(
       run: me.profile.startedAt, holdings: try await holdings(),
-      logEnd: try await mappingStoreErrors(await services.store.log(of: node, from: .end, limit: 1)).last,
+      logEnd: try await mappingStoreErrors(await core.store.log(of: node, from: .end, limit: 1)).last,
       isDecommissioned: isDecommissioned)
     do { try await cluster.publish(Departure.subject(of: node), body: departure.wireBytes) } catch {
       throw .store(.unavailable(error.reason))

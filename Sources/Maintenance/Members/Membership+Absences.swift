@@ -49,7 +49,7 @@ extension Membership {
       view.setReplaced(await replacedMembers())
       await noteLastMember(peers: known.union(members.keys).subtracting([node.member]))
       known = Set(members.keys)
-    } while (try? await services.loop.sleep(for: .seconds(1))) != nil
+    } while (try? await core.loop.sleep(for: .seconds(1))) != nil
   }
 
   private func vacancies() async -> [Replacement.Vacancy] {
@@ -69,13 +69,12 @@ extension Membership {
   /// Returns why a new machine may not take the name of an absent member; `nil` if it may.
   package func obstacleToReusing(_ name: NodeName) async throws(SupervisorError) -> String? {
     guard let store = local.store.asShared else { return "its jobs are on its disk" }
-    for service in local.overrides.services.all where service.pin.node == name || service.pin.formerNodes.contains(name)
-    {
+    for service in local.catalog.services.all where service.pin.node == name || service.pin.formerNodes.contains(name) {
       return "the service \(service.name) \(service.pin.node == name ? "is" : "was") pinned to it"
     }
     let pin = NodeTerm("node=\(name)")
     for runner in view.names {
-      let required = local.overrides[runner].required ?? local.configured[runner]?.nodes.required ?? []
+      let required = local.catalog[runner].required ?? local.configured[runner]?.nodes.required ?? []
       if required.contains(where: { $0 == pin }) { return "the runner \(runner) is pinned to it" }
     }
     do throws(JobStoreError) {

@@ -3,7 +3,7 @@ import Gossip
 
 /// The members of the cluster: their status and features, and draining or forgetting them.
 package actor Membership: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   nonisolated let router: Router
   nonisolated let placement: PlacementLoop
   nonisolated let ownership: any RunnerOwnership
@@ -11,10 +11,10 @@ package actor Membership: NodeActor {
   private nonisolated let started = Timestamp.now
 
   package init(
-    _ services: NodeServices, _ router: Router, _ placement: PlacementLoop, _ ownership: any RunnerOwnership,
+    _ core: NodeCore, _ router: Router, _ placement: PlacementLoop, _ ownership: any RunnerOwnership,
     _ faultReports: FaultReports
   ) {
-    self.services = services
+    self.core = core
     self.router = router
     self.placement = placement
     self.ownership = ownership
@@ -95,7 +95,7 @@ package actor Membership: NodeActor {
 
   /// Gives the runners of a node to its peers; the node stays, and takes none until this is undone.
   package func drainNode(_ target: NodeName, undo: Bool) async throws(SupervisorError) {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     try view.requirePresent(target)
     try await router.ask(target, within: nil, "draining node \(target)") { try await $0.call(Calls.drainNode, undo) }
   }
@@ -129,10 +129,10 @@ package actor Membership: NodeActor {
   /// Why the node is not ready to serve calls; `nil` if it is ready.
   package var unreadiness: String? {
     get async {
-      if services.lifecycle.phase == .joining, let conflict = await view.cluster?.versionConflict {
+      if core.lifecycle.phase == .joining, let conflict = await view.cluster?.versionConflict {
         return "the cluster runs an incompatible version: \(conflict)"
       }
-      if let reason = services.lifecycle.unreadiness { return reason }
+      if let reason = core.lifecycle.unreadiness { return reason }
       return await placement.unreadiness
     }
   }

@@ -5,7 +5,7 @@ import JobModel
 
 /// Asks the members of a SQLite cluster which of this node's finished jobs their unfinished work needs.
 struct PeerNeeds: NodeComponent, PeerStores {
-  let services: NodeServices
+  let core: NodeCore
 
   private struct MembersDown: Error, CustomStringConvertible {
     let names: [NodeName]
@@ -18,15 +18,15 @@ struct PeerNeeds: NodeComponent, PeerStores {
     }
   }
 
-  init(_ services: NodeServices) { self.services = services }
+  init(_ core: NodeCore) { self.core = core }
 
   func dependencies(among ids: [JobID]) async throws -> [JobID] {
     // Until the node has joined, it does not know its peers.
-    guard services.lifecycle.phase == .open else { throw CancellationError() }
+    guard core.lifecycle.phase == .open else { throw CancellationError() }
     let absent = view.ownership.absent
     // One lost node must not fill the disks of all others.
-    if !absent.isEmpty, await services.ownSpace().problems(isShared: false).isEmpty { throw MembersDown(names: absent) }
-    let answers = await view.ownership.peers.concurrentMap(on: services.loop) {
+    if !absent.isEmpty, await core.ownSpace().problems(isShared: false).isEmpty { throw MembersDown(names: absent) }
+    let answers = await view.ownership.peers.concurrentMap(on: core.loop) {
       peer -> Result<[JobID], SupervisorError> in
       await Result.of { () async throws(SupervisorError) in
         try await peers.ask(peer, "its jobs' dependencies") { try await $0.call(Calls.neededJobs, ids) }

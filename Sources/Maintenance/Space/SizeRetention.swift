@@ -5,7 +5,7 @@ import Logging
 
 /// Applies `retention.max_bytes`. It is not part of a store, because a job's dependents may be in a peer's store.
 struct SizeRetention: NodeComponent {
-  let services: NodeServices
+  let core: NodeCore
   let store: any FullJobStore
   let limit: Int?
 
@@ -14,8 +14,8 @@ struct SizeRetention: NodeComponent {
   /// Runs until it is cancelled.
   func run() async {
     var (pause, size) = (Duration.zero, Self.rangeSizes.upperBound)
-    await services.loop.repeating(
-      "free space in the store", every: pause, first: .zero, logger: services.logger, isRetention: true
+    await core.loop.repeating(
+      "free space in the store", every: pause, first: .zero, logger: core.logger, isRetention: true
     ) {
       do {
         // A sweep reads the size of every job, so a large store is swept less often.
@@ -33,7 +33,7 @@ struct SizeRetention: NodeComponent {
   private func sweep(jobsPerRange: Int) async throws -> Duration {
     let space = await store.space()
     // Until the node has joined, it does not know its peers.
-    guard services.lifecycle.phase == .open else { return .zero }
+    guard core.lifecycle.phase == .open else { return .zero }
     var (count, time) = (0, Duration.zero)
     if let limit, (space.bytes ?? .max) - space.reusableBytes > limit {
       let sweep = SizeSweep(store: store, jobsPerRange: jobsPerRange) { try await dependencies(among: $0) }
@@ -43,14 +43,14 @@ struct SizeRetention: NodeComponent {
       count = try await sweep.shrink(measured, to: limit)
     }
     if count > 0 {
-      services.logger.info("deleted finished jobs under retention.max_bytes", metadata: ["jobs": "\(count)"])
+      core.logger.info("deleted finished jobs under retention.max_bytes", metadata: ["jobs": "\(count)"])
     }
     if count > 0 || space.isFull { try await files.sweep() }
     return time
   }
 
   private func dependencies(among ids: [JobID]) async throws -> [JobID] {
-    let elsewhere = services.store.asEmbedded == nil ? [] : try await PeerNeeds(services).dependencies(among: ids)
+    let elsewhere = core.store.asEmbedded == nil ? [] : try await PeerNeeds(core).dependencies(among: ids)
     return try await elsewhere + store.dependencies(among: ids)
   }
 }

@@ -79,13 +79,13 @@ package struct ExportChunk: WireValue {
 
 /// Routes the calls of an export. The stores are read outside of this target (docs/internals/export.md).
 package actor ClusterExport: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private nonisolated let router: Router
   private nonisolated let routing: any JobRouting
   private nonisolated let handlers: TransferHandlers
 
-  package init(_ services: NodeServices, _ router: Router, _ routing: any JobRouting, _ handlers: TransferHandlers) {
-    self.services = services
+  package init(_ core: NodeCore, _ router: Router, _ routing: any JobRouting, _ handlers: TransferHandlers) {
+    self.core = core
     self.router = router
     self.routing = routing
     self.handlers = handlers
@@ -100,7 +100,7 @@ package actor ClusterExport: NodeActor {
   /// - Throws: if one of them is down, or if this node does not know them yet.
   package func exportingNodes() throws(SupervisorError) -> [NodeName] {
     if routing.storeHasAllJobs { return [node] }
-    guard services.lifecycle.phase >= .open else { throw .joining }
+    guard core.lifecycle.phase >= .open else { throw .joining }
     let absent = view.ownership.absent.sorted()
     guard absent.isEmpty else {
       let names = absent.map(\.rawValue).joined(separator: ", ")

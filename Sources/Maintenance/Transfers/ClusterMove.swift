@@ -3,17 +3,17 @@ import Gossip
 
 /// What a move to PostgreSQL needs of the running cluster. The move itself is made outside of this target.
 package actor ClusterMove: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private nonisolated let router: Router
   private nonisolated let ownership: any RunnerOwnership
   private nonisolated let maintenance: NodeMaintenance
   private nonisolated let handlers: TransferHandlers
 
   package init(
-    _ services: NodeServices, _ router: Router, _ ownership: any RunnerOwnership, _ maintenance: NodeMaintenance,
+    _ core: NodeCore, _ router: Router, _ ownership: any RunnerOwnership, _ maintenance: NodeMaintenance,
     _ handlers: TransferHandlers
   ) {
-    self.services = services
+    self.core = core
     self.router = router
     self.ownership = ownership
     self.maintenance = maintenance
@@ -25,7 +25,7 @@ package actor ClusterMove: NodeActor {
     await handlers.provideMoves(by: handler, trials: trials)
   }
 
-  package func requireOpen() throws(SupervisorError) { try services.lifecycle.requireOpen() }
+  package func requireOpen() throws(SupervisorError) { try core.lifecycle.requireOpen() }
 
   /// The members that are up, including this node, and those that are down. Both are sorted.
   package var members: (present: [NodeName], absent: [NodeName]) {
@@ -57,14 +57,14 @@ package actor ClusterMove: NodeActor {
   package var isDrained: Bool { view.ownership.isDrained }
 
   /// The services that a move stops.
-  package var runningServices: [ServiceName] { local.overrides.services.all.filter(\.shouldRun).map(\.name) }
+  package var runningServices: [ServiceName] { local.catalog.services.all.filter(\.shouldRun).map(\.name) }
 
-  package nonisolated var isPaused: Bool { services.lifecycle.isPausedForMove }
+  package nonisolated var isPaused: Bool { core.lifecycle.isPausedForMove }
 
   /// Keeps this node's runners from starting jobs, or lets them start jobs again.
   package func setPaused(_ isPaused: Bool) async {
     guard isPaused != self.isPaused else { return }
-    services.lifecycle.isPausedForMove = isPaused
+    core.lifecycle.isPausedForMove = isPaused
     await local.reviewPauses()
   }
 

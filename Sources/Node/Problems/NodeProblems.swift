@@ -11,10 +11,10 @@ extension Node {
   func findProblems(_ store: NodeStore, _ registry: RunnerRegistry, _ records: NodeRecords) async -> [Problem] {
     var problems: [Problem] = []
 
-    problems += await registry.problemChecks.healthProblems
+    problems += await registry.problems.healthProblems
     problems += await expiringCertificates()
 
-    if !registry.overrides.isHeld { problems += await failingWebhooks() }
+    if !registry.catalog.isHeld { problems += await failingWebhooks() }
     problems += await spaceProblems(registry)
     problems += await store.connectionProblems() + store.lostCommits()
     if await !registry.membership.isLastMember() { problems += await cluster?.node?.addressProblems() ?? [] }
@@ -56,7 +56,7 @@ extension Node {
 
   /// A Landlock rule keeps its file's blocks until the confined process ends, even after the file is deleted.
   private func spaceProblems(_ registry: RunnerRegistry) async -> [Problem] {
-    let found = await registry.problemChecks.spaceProblems()
+    let found = await registry.problems.spaceProblems()
     guard !found.isEmpty, let services = await registry.services.confinedServices() else { return found }
     let names = services.map(\.rawValue).joined(separator: ", ")
     let hint =

@@ -57,7 +57,7 @@ struct ClusterSnapshot: Hashable, Sendable {
 
   init(_ registry: RunnerRegistry) {
     let ownership = registry.view.ownership
-    settings = registry.overrides.all
+    settings = registry.catalog.all
     schedules = registry.schedules.definitions
     problems = registry.schedules.problems
     for member in ownership.members.values {

@@ -159,8 +159,8 @@ package actor DetourKeeper {
 
   private func place(of record: JobRecord, _ runner: Runner) -> Detours.Place {
     var site = WorkSite.owner
-    if let lease = record.lease, lease.holder?.node != node {
-      site = lease.holder.map { WorkSite.peer($0.node) } ?? .worker(lease.worker)
+    if let lease = record.lease, lease.peer?.node != node {
+      site = lease.peer.map { WorkSite.peer($0.node) } ?? .worker(lease.worker)
     }
     let work = WorkKind(record.job, takenBy: runner.name)
     return Detours.Place(site: site, work: work)

@@ -13,22 +13,22 @@ extension Runner {
     return try await lease(request, to: nil, until: hangUp)
   }
 
-  /// - Parameter holder: the node that asks; `nil` for a remote worker.
+  /// - Parameter peer: the node that asks; `nil` for a remote worker.
   package func lease(
-    _ request: WorkRequest, to holder: NodeRun?, room: Backlog.Room = .withoutShape, until hangUp: HangUp? = nil
+    _ request: WorkRequest, to peer: NodeRun?, room: Backlog.Room = .withoutShape, until hangUp: HangUp? = nil
   )
     async throws(SupervisorError)
     -> [LeasedJob]
   {
     var wanted = request
-    if holder != nil { wanted.features = .all }
-    guard let (tickets, hasWaited) = await queue.fetch(wanted, by: holder?.node, room: room, until: hangUp) else {
+    if peer != nil { wanted.features = .all }
+    guard let (tickets, hasWaited) = await queue.fetch(wanted, by: peer?.node, room: room, until: hangUp) else {
       throw .runnerNotFound(name)
     }
     let granted =
       tickets.count == 1
-      ? [await grant(tickets[0], to: request.worker, holder)]
-      : await tickets.concurrentMap(on: loop) { await self.grant($0, to: request.worker, holder) }
+      ? [await grant(tickets[0], to: request.worker, peer)]
+      : await tickets.concurrentMap(on: loop) { await self.grant($0, to: request.worker, peer) }
     let leased = granted.compactMap(\.self)
     guard Task.isCancelled || hasWaited && hangUp?.hasHappened == true else { return leased }
     // The caller may never receive the response, so release the jobs.
@@ -38,12 +38,12 @@ extension Runner {
   }
 
   /// Returns `nil` if the job's start could not be recorded, or it was stopped meanwhile.
-  private func grant(_ ticket: Backlog.Ticket, to worker: WorkerName, _ holder: NodeRun?) async -> LeasedJob? {
+  private func grant(_ ticket: Backlog.Ticket, to worker: WorkerName, _ peer: NodeRun?) async -> LeasedJob? {
     let seconds = settings.leaseSeconds
-    let lease = holder.map { JobLease(seconds: seconds, holder: $0) } ?? JobLease(seconds: seconds, worker: worker)
+    let lease = peer.map { JobLease(seconds: seconds, peer: $0) } ?? JobLease(seconds: seconds, worker: worker)
     // A remote worker gets its variables from the node that it calls, which knows whether it is a service.
     let start =
-      holder == nil
+      peer == nil
       ? await recordStart(ticket, by: lease).map { Start(record: $0, job: $0.job) }
       : await recordStart(onNode: ticket, by: lease)
     guard let start else { return nil }
@@ -55,7 +55,7 @@ extension Runner {
     }
     var leased = watchLease(ticket, record, lease, isResumed: false)
     if start.job !== record.job { leased = record.with(start.job).leased(timeoutSeconds: leased.job.timeoutSeconds) }
-    if holder == nil { leased = leased.withLastAttempt(settings.retryPolicy(of: record.job).maxAttempts ?? 1) }
+    if peer == nil { leased = leased.withLastAttempt(settings.retryPolicy(of: record.job).maxAttempts ?? 1) }
     await gate.started(queue, ticket.id)
     return LeasedJob(record: leased, lease: token(lease, of: ticket.id), seconds: lease.seconds)
   }
@@ -82,11 +82,11 @@ extension Runner {
     // Unlike some workers, a node always enforces the timeout itself.
     let work = LeasedWork(
       lease, of: ticket.id, attempt: record.attempt,
-      timeLeft: record.job.timeoutSeconds > 0 && lease.holder == nil ? timeLeft : nil, isResumed: isResumed,
+      timeLeft: record.job.timeoutSeconds > 0 && lease.peer == nil ? timeLeft : nil, isResumed: isResumed,
       store: store, maxOutputBytes: execution.settings.maxOutputBytes,
       copy: UploadCopy(to: execution.settings.outputSink, of: record), on: loop)
     running[ticket.id]?.site = .leased(work)
-    if let holder = lease.holder { events.send(.leased(work, to: holder)) }
+    if let peer = lease.peer { events.send(.leased(work, to: peer)) }
     Task(executorPreference: loop) {
       await self.conclude(ticket, isRecorded: self.recordEnd(of: work, record, isResumed: isResumed))
     }
@@ -104,7 +104,7 @@ extension Runner {
     watchLease(ticket, record, lease, isResumed: true)
     await repeatKeptStop(of: record)
     logger.info(
-      "resumed the lease of a job that a \(lease.holder == nil ? "remote worker" : "node") fetched earlier",
+      "resumed the lease of a job that a \(lease.peer == nil ? "remote worker" : "node") fetched earlier",
       metadata: [
         "job": "\(ticket.id)", "runner": "\(name)", "worker": "\(lease.worker)", "seconds": "\(lease.seconds)",
       ])

@@ -10,7 +10,7 @@ extension Runner {
   /// Like `recordStart`, for an attempt on this node or on a peer.
   /// - Returns: `nil` also for a migration whose deployment is over, which would run with the wrong code.
   func recordStart(onNode ticket: Backlog.Ticket, by lease: JobLease?) async -> Start? {
-    guard ticket.executor != .echo, let deployment = overrides.deployments[ticket.runner] else {
+    guard ticket.executor != .echo, let deployment = catalog.deployments[ticket.runner] else {
       return await recordStart(ticket, by: lease).map { Start(record: $0, job: $0.job) }
     }
     let release = ticket.id == deployment.next?.migration ? deployment.next?.release : deployment.current

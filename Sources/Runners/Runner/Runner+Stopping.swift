@@ -19,8 +19,8 @@ extension Runner {
     case .fetched: break
     case .leased(let work):
       await work.stop(reason)
-      if let holder = work.lease.holder, !attempt.mustFail {
-        events.send(.stopRequested(work, token(work.lease, of: id), at: holder))
+      if let peer = work.lease.peer, !attempt.mustFail {
+        events.send(.stopRequested(work, token(work.lease, of: id), at: peer))
       }
     }
     return true
@@ -80,8 +80,8 @@ extension Runner {
     attempt.local?.stop("the database does not list this attempt", kills: true)
     guard let work = attempt.lease else { return true }
     // A remote worker finds out at its next renewal.
-    if let holder = work.lease.holder, !hasOtherOwner {
-      events.send(.stopRequested(work, token(work.lease, of: id), at: holder))
+    if let peer = work.lease.peer, !hasOtherOwner {
+      events.send(.stopRequested(work, token(work.lease, of: id), at: peer))
     }
     await work.end(.detached)
     return true
@@ -95,9 +95,9 @@ extension Runner {
       if isPlanned { attempt.local?.stop(stop.reason) } else { attempt.local?.fence(stop.reason) }
       guard let work = attempt.lease else { continue }
       if isPlanned { await held.noteDetached(work.lease.number) }
-      if isPlanned, let holder = work.lease.holder, case .running(let record) = attempt.phase {
+      if isPlanned, let peer = work.lease.peer, case .running(let record) = attempt.phase {
         let mayRestart = settings.allowsRestart(of: record.job)
-        events.send(.recalled(work, token(work.lease, of: id), from: holder, mayRestart: mayRestart))
+        events.send(.recalled(work, token(work.lease, of: id), from: peer, mayRestart: mayRestart))
       } else {
         await work.end(.detached)
       }

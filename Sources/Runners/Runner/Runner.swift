@@ -21,7 +21,7 @@ public actor Runner: QueueConsumer {
   /// Grows with each change of owner.
   package nonisolated let epoch: UInt64
   package nonisolated var isPaused: Bool {
-    overrides[name].isPaused || lifecycle.isPausedForMove || lifecycle.isPausedForRestart || lifecycle.phase == .leaving
+    catalog[name].isPaused || lifecycle.isPausedForMove || lifecycle.isPausedForRestart || lifecycle.phase == .leaving
   }
 
   nonisolated let store: any FullJobStore
@@ -32,7 +32,7 @@ public actor Runner: QueueConsumer {
   nonisolated let ends: JobEndRecorder
   nonisolated let uniqueKeys: UniqueKeys
   nonisolated let callers: CallerLimits
-  nonisolated let overrides: RunnerDirectory
+  nonisolated let catalog: CatalogDirectory
   nonisolated let events: RunnerEvents
   nonisolated let lifecycle: NodeLifecycle
   nonisolated let measurements: JobMeasurements
@@ -66,7 +66,7 @@ public actor Runner: QueueConsumer {
   init(
     _ settings: RunnerSettings, queue: JobQueue, isStopped: Bool, epoch: UInt64, store: any FullJobStore,
     execution: NodeExecution, held: HeldJobs, gate: StartGate, dependencies: JobDependencies, ends: JobEndRecorder,
-    uniqueKeys: UniqueKeys, callers: CallerLimits, overrides: RunnerDirectory, events: RunnerEvents,
+    uniqueKeys: UniqueKeys, callers: CallerLimits, catalog: CatalogDirectory, events: RunnerEvents,
     lifecycle: NodeLifecycle, measurements: JobMeasurements, tasks: BackgroundTasks, loop: EventLoop, logger: Logger
   ) {
     name = settings.name
@@ -80,7 +80,7 @@ public actor Runner: QueueConsumer {
     self.ends = ends
     self.uniqueKeys = uniqueKeys
     self.callers = callers
-    self.overrides = overrides
+    self.catalog = catalog
     self.events = events
     self.lifecycle = lifecycle
     self.measurements = measurements

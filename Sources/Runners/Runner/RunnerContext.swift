@@ -17,7 +17,7 @@ public final class RunnerContext: Sendable {
   /// The logger for runners, queues and jobs.
   public let logger: Logger
   /// Runner settings changed at run time.
-  public let overrides: RunnerDirectory
+  public let catalog: CatalogDirectory
   /// The schedules of the cluster.
   public let schedules: ScheduleDirectory
   /// The labels that nodes advertise.
@@ -45,7 +45,7 @@ public final class RunnerContext: Sendable {
   package init(
     loop: EventLoop, store: any FullJobStore, executors: Executors, settings: JobSettings, processes: ProcessGuard,
     launcher: Launcher, groups: ControlGroups? = nil, workspaces: Workspaces, logger: Logger,
-    overrides: RunnerDirectory = RunnerDirectory(), schedules: ScheduleDirectory = ScheduleDirectory(),
+    catalog: CatalogDirectory = CatalogDirectory(), schedules: ScheduleDirectory = ScheduleDirectory(),
     labels: LabelDirectory = LabelDirectory()
   ) {
     self.loop = loop
@@ -55,7 +55,7 @@ public final class RunnerContext: Sendable {
     self.processes = processes
     self.workspaces = workspaces
     self.logger = logger
-    self.overrides = overrides
+    self.catalog = catalog
     self.schedules = schedules
     self.labels = labels
     let tasks = BackgroundTasks(on: loop)

@@ -37,7 +37,7 @@ package struct UploadCopy {
 
   package init?(to sink: (any OutputSink)?, of record: JobRecord) {
     // A node copies its own processes' output, whoever owns their jobs.
-    guard record.lease?.holder == nil,
+    guard record.lease?.peer == nil,
       let copy = OutputCopy(to: sink, of: record.job.id, runner: record.job.runner, attempt: record.attempt)
     else { return nil }
     self.copy = copy

@@ -21,10 +21,10 @@ extension SupervisorAPI {
       let seesSchedules = authenticator.allows("schedule.list", params, call)
 
       // Concurrently, so that the timeouts for an unresponsive node do not add up.
-      async let reports = seesProblems ? registry.problemChecks.problems() : (problems: [], unreachable: [])
+      async let reports = seesProblems ? registry.problems.ofCluster() : (problems: [], unreachable: [])
       async let lastRuns = seesSchedules ? failedLastRuns(of: only, grant) : (items: [], unreachable: [])
-      let stopped = only == nil ? registry.problemChecks.stoppedRunners.names.filter(grant.allows) : []
-      let paused = only == nil ? registry.view.names.filter { grant.allows($0) && registry.overrides[$0].isPaused } : []
+      let stopped = only == nil ? registry.problems.stoppedRunners.names.filter(grant.allows) : []
+      let paused = only == nil ? registry.view.names.filter { grant.allows($0) && registry.catalog[$0].isPaused } : []
       async let waiting = runnersWithJobs(among: Set(stopped + paused))
       let (reported, runs, backlogs) = await (reports, lastRuns, waiting)
 

@@ -12,7 +12,7 @@ extension SupervisorAPI {
     -> [AttentionItem]
   {
     let reported = Set(problems.filter { $0.problem.kind == .runnerStopped }.compactMap(\.problem.runner))
-    let found = registry.problemChecks.stoppedRunners.findings(
+    let found = registry.problems.stoppedRunners.findings(
       about: names.filter { !reported.contains($0) }, withQueuedJobs: withJobs)
     guard found.count <= Self.maximumRunnerNotes else {
       return [
@@ -33,7 +33,7 @@ extension SupervisorAPI {
     let definitions = registry.schedules.definitions
     let found = (only.map { [$0] } ?? Array(definitions.keys)).compactMap { name -> (ScheduleName, LeftoverRun)? in
       guard let schedule = definitions[name], !schedule.isPaused,
-        let run = registry.schedules.leftoverRun(of: schedule, templates: registry.overrides.templates),
+        let run = registry.schedules.leftoverRun(of: schedule, templates: registry.catalog.templates),
         schedule.runners.allSatisfy(grant.allows), grant.allows(run.runner)
       else { return nil }
       return (name, run)
@@ -58,7 +58,7 @@ extension SupervisorAPI {
   /// The deployments that are under way, or whose `apply` has ended too recently for that to be a problem.
   func notesOnDeployments(besides problems: [OpenProblem], _ grant: Grant) -> [AttentionItem] {
     let reported = Set(problems.filter { $0.problem.kind == .deploymentUnfinished }.compactMap(\.problem.runner))
-    let found = registry.overrides.deployments.all.filter { $0.next != nil }.map(\.runner)
+    let found = registry.catalog.deployments.all.filter { $0.next != nil }.map(\.runner)
       .filter { grant.allows($0) && !reported.contains($0) }.sorted()
     guard let first = found.first else { return [] }
     let isSingle = found.count == 1
@@ -74,9 +74,9 @@ extension SupervisorAPI {
 
   /// The services that run another release than their runner's jobs, as after `service rollback`.
   func notesOnReleases(_ grant: Grant) -> [AttentionItem] {
-    let found = registry.overrides.services.all.filter { service in
+    let found = registry.catalog.services.all.filter { service in
       guard service.shouldRun, grant.allows(service.runner),
-        let deployment = registry.overrides.deployments[service.runner]
+        let deployment = registry.catalog.deployments[service.runner]
       else { return false }
       let program = service.current.program
       return deployment.next == nil && program.release?.id != deployment.current.share(of: program)?.id

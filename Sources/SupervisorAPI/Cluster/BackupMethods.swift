@@ -21,8 +21,8 @@ extension SupervisorAPI {
       },
       "store.resume": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret"])
-        let wasPaused = registry.overrides.isHeld
-        try await catalog.records.remove([.restoreHold], each: [RestoreHold.subject.name])
+        let wasPaused = registry.catalog.isHeld
+        try await writers.records.remove([.restoreHold], each: [RestoreHold.subject.name])
         return ["was_paused": .bool(wasPaused)]
       },
     ]

@@ -15,16 +15,16 @@ extension SupervisorAPI {
         async let spaces = registry.survey.spaces()
         let isolation = await registry.survey.isolations()
         return .clusterStatus(
-          await registry.membership.clusterStatus(), isBalanced: await registry.operations.isBalanced, isolation,
+          await registry.membership.clusterStatus(), isBalanced: await registry.maintenance.isBalanced, isolation,
           await spaces,
-          isPaused: registry.overrides.isHeld,
+          isPaused: registry.catalog.isHeld,
           draining: await registry.membership.members().filter { $0.isDraining && $0.state == "alive" }.map(\.name),
           replaced: await registry.membership.replacedMembers().map(\.nodeName).sorted(),
-          oldestRelease: await catalog.records.oldestRelease)
+          oldestRelease: await writers.records.oldestRelease)
       },
       "cluster.problems": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call)
-        let (problems, unreachable) = await registry.problemChecks.problems()
+        let (problems, unreachable) = await registry.problems.ofCluster()
         let list = problems.filter { grant.allows($0.problem) }.map { JSON.problem($0, for: grant) }
         return call.marking(["problems": .array(list)], lacking: unreachable)
       },
@@ -85,7 +85,7 @@ extension SupervisorAPI {
         _ = try authenticator.admit(params, call, fields: ["secret", "name", "node"])
         let name: RunnerName = try params.name("name")
         let node: NodeName = try params.name("node")
-        try await mapErrors { () async throws(SupervisorError) in try await registry.operations.move(name, to: node) }
+        try await mapErrors { () async throws(SupervisorError) in try await registry.maintenance.move(name, to: node) }
         return .null
       },
     ]

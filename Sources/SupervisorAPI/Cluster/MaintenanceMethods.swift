@@ -14,7 +14,7 @@ extension SupervisorAPI {
         let displaced = listsServices ? await registry.services.services(displacedFrom: node) : nil
         return try await mapErrors { () async throws(SupervisorError) in
           JSON.nodeStatus(
-            try await registry.operations.status(ofNode: node),
+            try await registry.maintenance.status(ofNode: node),
             restart: try await registry.restarts.lastRestart(of: node), services: displaced)
         }
       },
@@ -34,14 +34,14 @@ extension SupervisorAPI {
         _ = try authenticator.admit(params, call, fields: ["secret", "node"])
         let node: NodeName = try params.name("node")
         return .nodeStatus(
-          try await mapErrors { () async throws(SupervisorError) in try await registry.operations.decommission(node) })
+          try await mapErrors { () async throws(SupervisorError) in try await registry.maintenance.decommission(node) })
       },
       "cluster.rebalance": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret", "dry_run", "services"])
         let isDryRun = try params.bool("dry_run", default: false)
         if try params.bool("services", default: false) { return try await spreadServices(isDryRun: isDryRun) }
         let moves = try await mapErrors { () async throws(SupervisorError) in
-          try await registry.operations.rebalance(isDryRun: isDryRun)
+          try await registry.maintenance.rebalance(isDryRun: isDryRun)
         }
         var result: JSONObject = ["moves": .array(moves.map(JSON.move))]
         if case let planned = await registry.services.spreadingMoves(), !planned.isEmpty {

@@ -46,7 +46,7 @@ public struct DashboardLogins: Sendable {
     let (cookie, proof) = (Authenticator.makeSecret(), Authenticator.makeSecret())
     let token = Login.token(cookie: cookie, proof: proof)
     let login = Login(token: token, key: key, holder: holder, at: .now)
-    try await api.catalog.records.change(Login.kind, Login.recordName(of: token)) { (_, all) throws(JSONRPCError) in
+    try await api.writers.records.change(Login.kind, Login.recordName(of: token)) { (_, all) throws(JSONRPCError) in
       guard all.all(of: Login.kind).count(where: { Login(body: $0.body)?.holder == login.holder }) < Self.maximumPerKey
       else { throw .wrongState("This key has reached its limit of \(Self.maximumPerKey) recent logins", data: [:]) }
       return .set(body: login.body)
@@ -75,7 +75,7 @@ public struct DashboardLogins: Sendable {
     }
     // Checked first, so that a stranger causes no writes.
     if await api.records?.record(Login.kind, Login.recordName(of: token)) != nil {
-      try await api.catalog.records.change(Login.kind, Login.recordName(of: token)) { (known, _) throws(JSONRPCError) in
+      try await api.writers.records.change(Login.kind, Login.recordName(of: token)) { (known, _) throws(JSONRPCError) in
         guard let known, !known.isRemoved else { return nil }
         return .remove(body: known.body)
       }

@@ -12,7 +12,7 @@ extension SupervisorAPI {
       },
       "config.export": Method(parameters: ["name"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call)
-        let export = try await mapCatalogErrors { try await DefinitionExport(params, catalog, grant) }
+        let export = try await mapCatalogErrors { try await DefinitionExport(params, writers, grant) }
         return [
           "definitions": .object(export.definitions), "names": JSON(strings: export.ownerNames),
           "warnings": JSON(strings: export.warnings),
@@ -32,9 +32,9 @@ extension SupervisorAPI {
       try requireScopes(of: kind, params, call)
     }
     let plan = try await mapCatalogErrors {
-      let request = try await SideThreads.requests.run { [catalog] in try ApplyRequest(params, catalog) }
+      let request = try await SideThreads.requests.run { [writers] in try ApplyRequest(params, writers) }
       for kind in DefinitionKind.all where kind.isConfidential && request.defines(kind) { try requireScope(for: kind) }
-      return try await ApplyPlan(request, catalog, grant)
+      return try await ApplyPlan(request, writers, grant)
     }
     for batch in plan.batches { try requireScope(for: batch.kind) }
     // A release runs programs, as a service does.

@@ -13,14 +13,14 @@ extension SupervisorAPI {
         let token = try params.string("token")
         let action: DeployAction = try params.choice("action") ?? .migrate
         if action == .abandon {
-          try await mapCatalogErrors { try await catalog.releases.abandon(token, of: name) }
+          try await mapCatalogErrors { try await writers.releases.abandon(token, of: name) }
           audit?.accepted("runner.deploy", params, call, authenticator)
           return .null
         }
         // Without its secrets, a first deployment would fail only after every node has prepared it.
-        let known = registry.overrides.deployments[name]?.next
+        let known = registry.catalog.deployments[name]?.next
         if let next = known, next.token == token,
-          let reason = catalog.releases.missingSecret(of: next.release, name)
+          let reason = writers.releases.missingSecret(of: next.release, name)
         {
           return Self.status(of: next, isPrepared: false, error: "runner \(name) \(reason), and apply again")
         }
@@ -36,7 +36,7 @@ extension SupervisorAPI {
       },
       "runner.rollback": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (name, grant) = try releaseRunner(params, call, fields: [])
-        try await mapCatalogErrors { try await catalog.releases.rollBack(name, grant) }
+        try await mapCatalogErrors { try await writers.releases.rollBack(name, grant) }
         return try await settings(of: name)
       },
     ]
@@ -47,7 +47,7 @@ extension SupervisorAPI {
   {
     let (name, grant) = try runner(params, call)
     try params.refuseOthers(than: ["secret", "name"] + fields)
-    try catalog.releases.authorize(name, grant)
+    try writers.releases.authorize(name, grant)
     return (name, grant)
   }
 

@@ -18,15 +18,15 @@ extension SupervisorAPI {
         let (name, grant) = try runner(params, call)
         try params.refuseOthers(than: ["secret", "name", "reset"] + RunnerOverrides.fields + RunnerVariables.fields)
         let isReset = try params.bool("reset", default: false)
-        if catalog.releases.isChanged(by: params, of: name, resets: isReset) {
+        if writers.releases.isChanged(by: params, of: name, resets: isReset) {
           try requireScopes(of: .service, params, call)
           try await mapCatalogErrors {
             // Settings that are refused must not leave the variables changed.
-            try await catalog.runners.checkUpdate(name, params, resets: isReset, grant)
-            try await catalog.releases.update(name, params, resets: isReset, grant)
+            try await writers.runners.checkUpdate(name, params, resets: isReset, grant)
+            try await writers.releases.update(name, params, resets: isReset, grant)
           }
         }
-        try await mapCatalogErrors { try await catalog.runners.update(name, params, resets: isReset, grant) }
+        try await mapCatalogErrors { try await writers.runners.update(name, params, resets: isReset, grant) }
         return try await settings(of: name)
       },
       "runner.pause": pauseMethod(isPaused: true),
@@ -38,14 +38,14 @@ extension SupervisorAPI {
       "runner.set_defaults": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret", "reset"] + RunnerDefaults.fields)
         let isReset = try params.bool("reset", default: false)
-        try await mapCatalogErrors { try await catalog.runnerDefaults.update(params, resets: isReset) }
+        try await mapCatalogErrors { try await writers.runnerDefaults.update(params, resets: isReset) }
         return await runnerDefaults()
       },
     ]
   }
 
   private func runnerDefaults() async -> JSON {
-    var object = registry.overrides.defaults.json
+    var object = registry.catalog.defaults.json
     object["owner"] = await owner(.runnerDefaults, RunnerDefaults.name)
     return .object(object)
   }
@@ -54,7 +54,7 @@ extension SupervisorAPI {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
       let (name, _) = try runner(params, call)
       try params.refuseOthers(than: ["secret", "name"])
-      try await catalog.runners.setPaused(isPaused, name)
+      try await writers.runners.setPaused(isPaused, name)
       return .null
     }
   }
@@ -76,7 +76,7 @@ extension SupervisorAPI {
     let settings = try await mapErrors { () async throws(SupervisorError) in
       try await registry.runners.settings(of: name)
     }
-    return .runnerSettings(settings, registry.overrides.deployments[name], of: name)
+    return .runnerSettings(settings, registry.catalog.deployments[name], of: name)
   }
 
   /// Reports unknown fields in `Hero-Ignored` and in the log. The contract allows them, so they are not an error.

@@ -8,8 +8,8 @@ extension SupervisorAPI {
     [
       "schedule.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (grant, name) = try authorizeChange(params, call, fields: ["job"] + Schedule.fields)
-        let wanted = try catalog.schedules.definition(name, params, grant, over: nil)
-        try await mapCatalogErrors { try await catalog.schedules.save([wanted], from: .api) }
+        let wanted = try writers.schedules.definition(name, params, grant, over: nil)
+        try await mapCatalogErrors { try await writers.schedules.save([wanted], from: .api) }
         return await json(of: try schedule(name, grant), warning: await registry.earlyWarning(about: wanted))
       },
       "schedule.update": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
@@ -20,8 +20,8 @@ extension SupervisorAPI {
       "schedule.resume": pauseMethod(isPaused: false),
       "schedule.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (grant, name) = try authorizeChange(params, call)
-        if try await catalog.schedules.deleteUnreadable(name, grant) { return .null }
-        try await catalog.schedules.delete([try schedule(name, grant).schedule])
+        if try await writers.schedules.deleteUnreadable(name, grant) { return .null }
+        try await writers.schedules.delete([try schedule(name, grant).schedule])
         return .null
       },
       "schedule.trigger": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
@@ -57,8 +57,8 @@ extension SupervisorAPI {
         try await registry.unfinishedRuns(of: schedule, including: isUsed ? now : nil)
       }
       if !isUsed || unfinished.contains(now) || secondsLeft == 0 {
-        try await mapCatalogErrors { try await catalog.schedules.note(triggers: unfinished + [now], of: schedule.name) }
-        let run = try await schedule.run(at: now, of: registry.overrides.templates)
+        try await mapCatalogErrors { try await writers.schedules.note(triggers: unfinished + [now], of: schedule.name) }
+        let run = try await schedule.run(at: now, of: registry.catalog.templates)
         let isStarted = try await changing(by: grant) { [secondsLeft] () async throws(SupervisorError) in
           do throws(SupervisorError) {
             if schedule.overlap == .replace {
@@ -80,7 +80,7 @@ extension SupervisorAPI {
   }
 
   private func update(_ name: ScheduleName, _ params: Params, _ grant: Grant) async throws(JSONRPCError) -> JSON {
-    try await mapCatalogErrors { try await catalog.schedules.update(schedule(name, grant).schedule, params, grant) }
+    try await mapCatalogErrors { try await writers.schedules.update(schedule(name, grant).schedule, params, grant) }
     let source = registry.schedules.notes(of: name).source
     let reverted = "the schedule is defined in the configuration, so the next node start reverts this change"
     let entry = try schedule(name, grant)
@@ -126,7 +126,7 @@ extension SupervisorAPI {
       let (grant, name) = try authorizeChange(params, call)
       let job = try schedule(name, grant).schedule.job
       if !isPaused { try grant.require(job) }
-      try await catalog.schedules.setPaused(isPaused, name)
+      try await writers.schedules.setPaused(isPaused, name)
       return .null
     }
   }

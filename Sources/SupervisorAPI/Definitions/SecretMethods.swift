@@ -9,7 +9,7 @@ extension SupervisorAPI {
       "secret.set": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret", "runner", "name", "value"])
         try await mapCatalogErrors {
-          try await catalog.secrets.set(
+          try await writers.secrets.set(
             of: params.optionalName("runner") ?? RunnerName.fallback, named: params.secretName(),
             to: params.secretValue())
         }
@@ -24,7 +24,7 @@ extension SupervisorAPI {
       },
       "secret.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret", "runner", "name"])
-        try await catalog.secrets.delete(
+        try await writers.secrets.delete(
           of: params.optionalName("runner") ?? RunnerName.fallback, named: params.secretName())
         return .null
       },

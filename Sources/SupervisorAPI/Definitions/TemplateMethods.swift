@@ -9,7 +9,7 @@ extension SupervisorAPI {
       "template.set": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call, fields: ["secret", "name"] + Template.fields)
         try grant.refuseWorkerService()
-        let (template, warning) = try await mapCatalogErrors { try await catalog.templates.set(params, grant) }
+        let (template, warning) = try await mapCatalogErrors { try await writers.templates.set(params, grant) }
         return await describe(
           template: template, warnings: SettingWarnings().about(template) + (warning.map { [$0] } ?? []))
       },
@@ -17,18 +17,18 @@ extension SupervisorAPI {
         let grant = try authenticator.admit(params, call, fields: ["secret", "name"])
         try grant.refuseWorkerService()
         let name: TemplateName = try params.name("name")
-        let keys = try await catalog.templates.delete(name, grant)
+        let keys = try await writers.templates.delete(name, grant)
         return keys.isEmpty ? .null : ["keys": JSON(strings: keys)]
       },
       "template.get": Method(parameters: ["name"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call)
-        let template = try catalog.templates.template(params.name("name"), grant)
+        let template = try writers.templates.template(params.name("name"), grant)
         return await describe(template: template, warnings: template.warnings)
       },
       "template.list": Method(byName: ["secret"]) { (params, call) async throws(JSONRPCError) -> JSON in
         let grant = try authenticator.admit(params, call)
         var listed: [JSON] = []
-        for template in registry.overrides.templates.all where template.runners.allSatisfy({ grant.allows($0) }) {
+        for template in registry.catalog.templates.all where template.runners.allSatisfy({ grant.allows($0) }) {
           listed.append(.object(await outline(of: template)))
         }
         return ["templates": .array(listed)]

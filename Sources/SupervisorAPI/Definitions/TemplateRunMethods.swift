@@ -24,7 +24,7 @@ extension SupervisorAPI {
     let (isDryRun, resumes) = (try params.bool("dry_run", default: false), try params.bool("resume", default: false))
     if resumes { try grant.refuseWorkerService() }
     if resumes, params.optional("id") == nil { throw .invalidField(params.field("resume"), "requires the id of a run") }
-    let run = try await params.run(of: catalog.templates.template(name, grant), grant, trace: call.trace)
+    let run = try await params.run(of: writers.templates.template(name, grant), grant, trace: call.trace)
     try authorize(run.root, grant)
     // Resuming replaces the closing job.
     let deleted = try params.assumedDeletions().map { run.steps.isEmpty ? $0 : $0 + [run.root.id] }
@@ -54,7 +54,7 @@ extension SupervisorAPI {
     try params.refuseOthers(than: ["secret", "name", "limit"])
     let name: TemplateName = try params.name("name")
     let grant = try key.using(name)
-    let declared = Set(try catalog.templates.template(name, grant).parameters.map(\.name))
+    let declared = Set(try writers.templates.template(name, grant).parameters.map(\.name))
     let limit = Int(try params.int("limit", in: 1...100, default: 20))
     let found = try await mapErrors { () async throws(SupervisorError) in
       try await registry.lists.latestRuns(of: name, limit: limit, runners: grant.runners)

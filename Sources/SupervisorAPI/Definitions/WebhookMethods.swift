@@ -35,13 +35,13 @@ extension SupervisorAPI {
     [
       "webhook.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret", "name"] + StoredWebhook.fields)
-        try await mapCatalogErrors { try await catalog.webhooks.create(params) }
+        try await mapCatalogErrors { try await writers.webhooks.create(params) }
         return try storedWebhook(params.string("name")).definition
       },
       "webhook.update": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret", "name"] + StoredWebhook.fields)
         let former = try? storedWebhook(params.string("name"))
-        try await mapCatalogErrors { try await catalog.webhooks.update(params) }
+        try await mapCatalogErrors { try await writers.webhooks.update(params) }
         let webhook = try storedWebhook(params.string("name"))
         var result = webhook.definition.objectValue ?? [:]
         if var previous = former?.definition(replacedBy: webhook) {
@@ -52,7 +52,7 @@ extension SupervisorAPI {
       },
       "webhook.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret", "name"])
-        try await mapCatalogErrors { try await catalog.webhooks.remove(params) }
+        try await mapCatalogErrors { try await writers.webhooks.remove(params) }
         return .null
       },
       "webhook.test": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in

@@ -24,7 +24,7 @@ extension SupervisorAPI {
         throw .invalidField(params.field("skip_stopped"), "cannot be combined with plan; pass it to the dry run")
       }
       let planner = ChangePlanner(
-        registry.runControl, templates: registry.overrides.templates, of: grant.jobs,
+        registry.runControl, templates: registry.catalog.templates, of: grant.jobs,
         caller: kind == .retry ? grant.caller?.rawValue : nil,
         limit: limit ?? Self.maximumBulkJobs)
       var plan =

@@ -45,7 +45,7 @@ extension SupervisorAPI {
       "token.revoke": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         _ = try authenticator.admit(params, call, fields: ["secret", "id"])
         let id: KeyName = try params.name("id")
-        try await catalog.records.change(IssuedToken.kind, id.rawValue) { (known, _) throws(JSONRPCError) in
+        try await writers.records.change(IssuedToken.kind, id.rawValue) { (known, _) throws(JSONRPCError) in
           guard let known else { throw .notFound("token", id.rawValue) }
           return known.isRemoved ? nil : .remove(body: known.body)
         }
@@ -67,7 +67,7 @@ extension SupervisorAPI {
         let seeds = JSON.array(await contacts().map { .string($0.address) })
         var answer: JSONObject = ["seeds": seeds, "store": joinSource?.usesPostgres == true ? "postgres" : "sqlite"]
         answer["isolation"] = await registry.survey.isolations().json
-        let pinned = registry.overrides.services.all.filter { $0.pin.node == node }
+        let pinned = registry.catalog.services.all.filter { $0.pin.node == node }
         if !pinned.isEmpty { answer["pinned_services"] = JSON(strings: pinned.map(\.name.rawValue)) }
         if !isDryRun { answer["cluster"] = credentials }
         return .object(answer)
@@ -131,7 +131,7 @@ extension SupervisorAPI {
       throw .conflict(
         "The address \(address) is taken by the member \"\(member.name)\"", data: ["address": .string(address)])
     }
-    try await catalog.records.change(NameReservation.kind, "@\(address)") { (known, _) throws(JSONRPCError) in
+    try await writers.records.change(NameReservation.kind, "@\(address)") { (known, _) throws(JSONRPCError) in
       guard !NameReservation.blocks(known, claim) else {
         throw .conflict(
           "The address \(address) is taken by a node that joined within the last hour and has not started yet",
@@ -157,7 +157,7 @@ extension SupervisorAPI {
     if let member = await registry.membership.members().first(where: { $0.name == node }) {
       try await requireReusable(member)
     }
-    try await catalog.records.change(NameReservation.kind, node.rawValue) { (known, _) throws(JSONRPCError) in
+    try await writers.records.change(NameReservation.kind, node.rawValue) { (known, _) throws(JSONRPCError) in
       guard !NameReservation.blocks(known, claim) else {
         throw .conflict(
           "The name \"\(node)\" is taken by a node that joined within the last hour and has not started yet",

@@ -44,7 +44,7 @@ extension SupervisorAPI {
     check: @escaping @Sendable (Record?, RecordMap) throws(JSONRPCError) -> Void
   ) async throws(JSONRPCError) {
     let creator = Creator(name: keyName(of: grant), digest: SHA256.digest(body), droppedAt: droppedAt).wireBytes
-    try await catalog.records.change([kind, Creator.kind(describing: kind)], each: [ExactText(name)]) {
+    try await writers.records.change([kind, Creator.kind(describing: kind)], each: [ExactText(name)]) {
       (subject, known, all) throws(JSONRPCError) in
       guard subject.kind == kind else { return .set(body: creator) }
       try check(known, all)

@@ -22,7 +22,7 @@ extension SupervisorAPI {
         let name: KeyName = try params.name("name")
         let secret = Authenticator.makeSecret()
         var key = try params.createdKey(hash: CreatedKey.hash(of: secret))
-        key.createdAt = await catalog.timeOfKey(templates: key.templates ?? [], runners: key.runners ?? [])
+        key.createdAt = await writers.timeOfKey(templates: key.templates ?? [], runners: key.runners ?? [])
         try await create(name, key, by: grant)
         var answer: JSONObject = ["name": .string(name.rawValue), "key": .string(secret)]
         key.describe(in: &answer)
@@ -67,7 +67,7 @@ extension SupervisorAPI {
   private func create(_ name: KeyName, _ key: CreatedKey, by grant: Grant) async throws(JSONRPCError) {
     // Until it has joined the cluster, a node does not know which names are taken.
     if let reason = await registry.membership.unreadiness { throw .unavailable(reason, retryAfterMilliseconds: 500) }
-    for template in key.templates ?? [] { _ = try catalog.templates.template(template, grant) }
+    for template in key.templates ?? [] { _ = try writers.templates.template(template, grant) }
     let droppedAt = key.forgottenAt.map { UInt64(clamping: $0.milliseconds) }
     try await createCredential(CreatedKey.kind, name.rawValue, body: key.body, droppedAt: droppedAt, by: grant) {
       (known, all) throws(JSONRPCError) in
@@ -107,7 +107,7 @@ extension SupervisorAPI {
   }
 
   private func revoke(_ name: KeyName) async throws(JSONRPCError) {
-    try await catalog.records.change(CreatedKey.kind, name.rawValue) { (known, _) throws(JSONRPCError) in
+    try await writers.records.change(CreatedKey.kind, name.rawValue) { (known, _) throws(JSONRPCError) in
       guard let known else { throw .notFound("key", name.rawValue) }
       return known.isRemoved ? nil : .remove(body: known.body)
     }

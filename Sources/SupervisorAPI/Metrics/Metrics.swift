@@ -131,7 +131,7 @@ public final class Metrics: Sendable {
       Family("hero_work_leases_total", "Leases of peers and remote workers, by how they ended.", outcomes: jobs.leases),
       Family(
         "hero_runners_paused", "gauge", "Runners of the cluster that are paused.",
-        Double(registry.overrides.all.values.count(where: \.isPaused))),
+        Double(registry.catalog.all.values.count(where: \.isPaused))),
       Family(
         "hero_runners_with_parked_jobs", "gauge", "Runners of this node that have more blocked jobs than they watch.",
         Double(await registry.runnersWithParkedJobs)),

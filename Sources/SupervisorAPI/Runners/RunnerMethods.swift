@@ -24,7 +24,7 @@ extension SupervisorAPI {
         let queue: QueueName = try params.name("queue")
         try grant.require(name)
         try grant.require(queue)
-        try await mapCatalogErrors { try await catalog.runners.register(name, queue: queue, settings: params, grant) }
+        try await mapCatalogErrors { try await writers.runners.register(name, queue: queue, settings: params, grant) }
         reportIgnoredFields(params, except: ["secret", "name", "queue"] + RunnerOverrides.fields, call)
         return .null
       },
@@ -75,7 +75,7 @@ extension SupervisorAPI {
   /// Encodes a status, taking the paused flag from the local copy of the replicated record.
   private func status(_ status: RunnerStatus, _ call: APICall) -> JSON {
     call.marking(
-      .runnerStatus(status, isPaused: registry.overrides[status.name].isPaused),
+      .runnerStatus(status, isPaused: registry.catalog[status.name].isPaused),
       lacking: status.unreachable + (status.state == .unavailable ? [status.node] : []))
   }
 

@@ -19,13 +19,13 @@ extension SupervisorAPI {
   func startRunner(_ name: RunnerName, _ grant: Grant) async throws(JSONRPCError) {
     unrecordedStops.runners.withLock { _ = $0.remove(name) }
     try await changing(by: grant) { () async throws(SupervisorError) in try await registry.runners.start(name) }
-    if !ownedServices(name).isEmpty { try await catalog.services.setRunnerStop(nil, of: [name]) }
+    if !ownedServices(name).isEmpty { try await writers.services.setRunnerStop(nil, of: [name]) }
   }
 
   /// The jobs end first, because the services may be the workers that run them.
   func stopRunner(_ name: RunnerName, force: Bool, _ grant: Grant) async throws(JSONRPCError) {
     // The runner must stop even if the records cannot be written. The second write then reports that.
-    if !ownedServices(name).isEmpty, (try? await catalog.services.setRunnerStop(.pending, of: [name])) == nil {
+    if !ownedServices(name).isEmpty, (try? await writers.services.setRunnerStop(.pending, of: [name])) == nil {
       unrecordedStops.runners.withLock { _ = $0.insert(name) }
     }
     try await changing(by: grant) { () async throws(SupervisorError) in
@@ -33,7 +33,7 @@ extension SupervisorAPI {
     }
     let services = ownedServices(name)
     if services.isEmpty { return }
-    try await catalog.services.setRunnerStop(force ? .forced : .pending, of: [name])
+    try await writers.services.setRunnerStop(force ? .forced : .pending, of: [name])
     unrecordedStops.runners.withLock { _ = $0.remove(name) }
     try await stopPendingServices(of: name)
   }
@@ -43,7 +43,7 @@ extension SupervisorAPI {
     for isPinned in [false, true] {
       let services = ownedServices(runner).filter { ($0.pin.node != nil) == isPinned }
       if services.isEmpty { continue }
-      try await catalog.services.completeRunnerStop(of: services)
+      try await writers.services.completeRunnerStop(of: services)
       await registry.services.waitForServices(services.map(\.name))
     }
   }
@@ -56,7 +56,7 @@ extension SupervisorAPI {
       let earlier = exchange(&idle, with: [])
       do throws(JSONRPCError) {
         try await recordStops()
-        for name in registry.overrides.services.stoppingRunners {
+        for name in registry.catalog.services.stoppingRunners {
           let status = await registry.local.runners[name]?.status(queued: 0)
           if status?.state == .stopped, status?.running == 0 { idle.insert(name) }
         }
@@ -73,23 +73,23 @@ extension SupervisorAPI {
   private func recordStops() async throws(JSONRPCError) {
     let names = unrecordedStops.runners.withLock { $0 }
     if names.isEmpty { return }
-    try await catalog.services.setRunnerStop(.pending, of: Array(names))
+    try await writers.services.setRunnerStop(.pending, of: Array(names))
     unrecordedStops.runners.withLock { $0.subtract(names) }
   }
 
   /// The services go first, so that an interrupted removal leaves none to a later runner of this name.
   func removeRunner(_ name: RunnerName, _ grant: Grant, _ params: Params, _ call: APICall) async throws(JSONRPCError) {
-    try catalog.services.requireUnserved(name)
+    try writers.services.requireUnserved(name)
     let services = ownedServices(name)
     if !services.isEmpty {
       do throws(JSONRPCError) { try requireServiceRights(params, call) } catch {
         throw .unauthorized(
           "runner \"\(name)\" has services, so removing it needs an admin key, or the scopes \"register\" and \"user\"")
       }
-      try await catalog.services.removeAll(of: name)
+      try await writers.services.removeAll(of: name)
     }
-    try await changing(by: grant) { () async throws(SupervisorError) in try await catalog.runners.remove(name) }
-    if let warning = catalog.runners.warning(onRemoving: name) { logger.notice("\(warning)") }
+    try await changing(by: grant) { () async throws(SupervisorError) in try await writers.runners.remove(name) }
+    if let warning = writers.runners.warning(onRemoving: name) { logger.notice("\(warning)") }
     if !services.isEmpty { await registry.services.waitForServices(services.map(\.name)) }
   }
 
@@ -108,5 +108,5 @@ extension SupervisorAPI {
     return .object(object)
   }
 
-  private func ownedServices(_ name: RunnerName) -> [Service] { registry.overrides.services.services(of: name) }
+  private func ownedServices(_ name: RunnerName) -> [Service] { registry.catalog.services.services(of: name) }
 }

@@ -6,14 +6,14 @@ import Supervisor
 extension SupervisorAPI {
   func acceptsWorkers(_ runner: RunnerName) -> Bool {
     guard let queue = registry.runners.queue(of: runner) else { return false }
-    let workers = registry.overrides[runner].workers ?? registry.local.settings(for: runner, queue: queue).workers
+    let workers = registry.catalog[runner].workers ?? registry.local.settings(for: runner, queue: queue).workers
     return workers == .remote || workers == .both
   }
 
   /// Narrows a request to the jobs that a worker can run properly, or refuses it.
   func admitted(_ request: WorkRequest, from worker: WorkerActivity?) throws(JSONRPCError) -> WorkRequest {
     let runner = request.runner
-    guard let deployment = registry.overrides.deployments[runner] else { return request }
+    guard let deployment = registry.catalog.deployments[runner] else { return request }
     func refusal(_ reason: String) -> JSONRPCError {
       .wrongState("Runner \"\(runner)\" \(reason)", data: ["runner": .string(runner.rawValue)])
     }
@@ -23,7 +23,7 @@ extension SupervisorAPI {
       throw refusal("has secret_env, but this worker lacks the feature \"secrets\"")
     }
     guard deployment.current.code != nil || deployment.next?.step ?? .uploading >= .migrating else { return request }
-    if request.executors == nil, isOwnService, registry.overrides[runner].workers == .remote { return request }
+    if request.executors == nil, isOwnService, registry.catalog[runner].workers == .remote { return request }
     var narrowed = request
     narrowed.executors = request.executors?.subtracting(registry.context.executors.names)
     guard narrowed.executors?.isEmpty == false else {
@@ -35,7 +35,7 @@ extension SupervisorAPI {
   /// Returns a leased job with its runner's variables. A service's jobs get those of that service's release.
   func withVariables(_ record: JobRecord, for worker: WorkerActivity?) -> JobRecord {
     let runner = record.job.runner
-    guard let deployment = registry.overrides.deployments[runner] else { return record }
+    guard let deployment = registry.catalog.deployments[runner] else { return record }
     let own = worker?.runner == runner ? worker?.variables : nil
     return record.with((own ?? deployment.current.variables).applied(to: record.job))
   }

@@ -6,7 +6,7 @@ extension SupervisorAPI {
   func serviceLog(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
     let grant = try authenticator.admit(params, call)
     try params.refuseOthers(than: ["secret", "name", "node", "replica", "tail", "cursor"])
-    let service = try catalog.services.service(params.name("name"), grant)
+    let service = try writers.services.service(params.name("name"), grant)
     let node: NodeName? = try params.optionalName("node")
     if let node, node != registry.node {
       let members = await registry.membership.members()

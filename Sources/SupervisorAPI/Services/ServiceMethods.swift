@@ -7,40 +7,40 @@ extension SupervisorAPI {
   var serviceMethods: [String: Method<APICall>] {
     [
       "service.create": serviceChange(fields: Service.fields) { _, params, grant in
-        try await catalog.services.create(params, grant)
+        try await writers.services.create(params, grant)
       },
       "service.update": serviceChange(fields: Service.fields) { name, params, grant in
-        try await catalog.services.update(name, params, grant)
+        try await writers.services.update(name, params, grant)
       },
       "service.scale": serviceChange(fields: ["count"]) { name, params, grant in
         guard params.optional("count") != nil else { throw params.invalid("count", expected: "a number of copies") }
-        try await catalog.services.update(name, params, grant)
+        try await writers.services.update(name, params, grant)
       },
-      "service.restart": serviceChange { name, _, grant in try await catalog.services.restart(name, grant) },
-      "service.rollback": serviceChange { name, _, grant in try await catalog.services.rollBack(name, grant) },
-      "service.start": serviceChange { name, _, grant in try await catalog.services.setStopped(false, name, grant) },
+      "service.restart": serviceChange { name, _, grant in try await writers.services.restart(name, grant) },
+      "service.rollback": serviceChange { name, _, grant in try await writers.services.rollBack(name, grant) },
+      "service.start": serviceChange { name, _, grant in try await writers.services.setStopped(false, name, grant) },
       "service.stop": serviceChange { name, _, grant in
-        try await catalog.services.setStopped(true, name, grant)
+        try await writers.services.setStopped(true, name, grant)
         await registry.services.waitForServices([name])
       },
       "service.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (name, grant) = try authorizeServiceChange(params, call, fields: [])
-        try await catalog.services.delete(name, grant)
+        try await writers.services.delete(name, grant)
         await registry.services.waitForServices([name])
         call.add(unreachable: registry.view.ownership.failedMembers)
         return .null
       },
       "service.signal": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (name, grant) = try authorizeServiceChange(params, call, fields: ["signal", "nodes", "replica"])
-        return try await signal(catalog.services.changeable(name, grant), params, call)
+        return try await signal(writers.services.changeable(name, grant), params, call)
       },
       "service.get": Method(parameters: ["name"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call)
-        return try await describe(services: [catalog.services.service(params.name("name"), grant)], grant, call)[0]
+        return try await describe(services: [writers.services.service(params.name("name"), grant)], grant, call)[0]
       },
       "service.list": Method(parameters: ["runner"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call)
-        var services = registry.overrides.services.all.filter { grant.allows($0.runner) }
+        var services = registry.catalog.services.all.filter { grant.allows($0.runner) }
         if let runner: RunnerName = try params.optionalName("runner") {
           try grant.require(runner)
           services.removeAll { $0.runner != runner }
@@ -75,7 +75,7 @@ extension SupervisorAPI {
     Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
       let (name, grant) = try authorizeServiceChange(params, call, fields: fields)
       try await mapCatalogErrors { try await change(name, params, grant) }
-      return try await describe(services: [catalog.services.service(name, grant)], grant, call)[0]
+      return try await describe(services: [writers.services.service(name, grant)], grant, call)[0]
     }
   }
 }

@@ -2,17 +2,17 @@ import EventLoop
 
 /// Carries out the calls of peers and remote workers about the jobs of this node (`WorkLease.swift`).
 package actor LocalLeases: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private nonisolated let ownership: any RunnerOwnership
   private nonisolated let jobs: LocalJobs
   package var workerContacts = WorkerContacts()
 
-  package init(_ services: NodeServices, _ ownership: any RunnerOwnership, _ jobs: LocalJobs) {
-    (self.services, self.ownership, self.jobs) = (services, ownership, jobs)
+  package init(_ core: NodeCore, _ ownership: any RunnerOwnership, _ jobs: LocalJobs) {
+    (self.core, self.ownership, self.jobs) = (core, ownership, jobs)
   }
 
   func fetch(_ request: WorkRequest, until hangUp: HangUp? = nil) async throws(SupervisorError) -> [LeasedJob] {
-    try services.lifecycle.refuseIfStopping()
+    try core.lifecycle.refuseIfStopping()
     do throws(SupervisorError) {
       let runner = try await local.runner(request.runner)
       let isServed = runner.workers == .remote || runner.workers == .both
@@ -26,7 +26,7 @@ package actor LocalLeases: NodeActor {
       return jobs
     } catch .runnerNotFound(let name) {
       // The node may have begun to stop while the fetch was waiting.
-      try services.lifecycle.refuseIfStopping()
+      try core.lifecycle.refuseIfStopping()
       throw .runnerNotFound(name)
     }
   }
@@ -49,7 +49,7 @@ package actor LocalLeases: NodeActor {
   }
 
   private var hasNodeLease: Bool {
-    get async { await !local.execution.processes.isPastKillDeadline && !services.lifecycle.isSuspended }
+    get async { await !local.execution.processes.isPastKillDeadline && !core.lifecycle.isSuspended }
   }
 
   /// Stores output that a worker uploads. Returns `false` if it would exceed the output limit.
@@ -63,7 +63,7 @@ package actor LocalLeases: NodeActor {
   /// A job uploads its output before it reports its end. Only its holder can number a piece, or cut one at the limit.
   private func keepForSilentOwner(_ piece: OutputPiece, of lease: WorkLease) async throws(SupervisorError) -> Bool {
     let silent = view.silentLeases.sessions
-    guard !silent.isEmpty, piece.number != OutputPiece.unnumbered, let store = services.store.asShared else {
+    guard !silent.isEmpty, piece.number != OutputPiece.unnumbered, let store = core.store.asShared else {
       return false
     }
     let limit = 2 * local.execution.settings.maxOutputBytes
@@ -100,12 +100,12 @@ package actor LocalLeases: NodeActor {
   func finish(
     _ lease: WorkLease, _ report: AttemptReport, fetching next: @escaping @Sendable () async -> [LeasedJob]
   ) async throws(SupervisorError) -> [LeasedJob] {
-    let leased = Promise<[LeasedJob]>(on: services.loop)
+    let leased = Promise<[LeasedJob]>(on: core.loop)
     do throws(SupervisorError) {
       try await finish(lease, report, meanwhile: { _ = leased.resolve(await next()) })
       if Task.isCancelled { throw .store(.cancelled) }
     } catch {
-      _ = await (leased.current ?? []).concurrentMap(on: services.loop) {
+      _ = await (leased.current ?? []).concurrentMap(on: core.loop) {
         try? await self.finish($0.lease, AttemptReport(.released))
       }
       throw error
@@ -117,7 +117,7 @@ package actor LocalLeases: NodeActor {
     guard let runner = await local.held.holder(of: lease.job), let work = await runner.running[lease.job]?.lease else {
       return nil
     }
-    if work.lease.holder == nil, work.lease.number == lease.number {
+    if work.lease.peer == nil, work.lease.number == lease.number {
       workerContacts.note(WorkerStatus.ID(runner: runner.name, name: work.lease.worker), at: .now)
     }
     return work

@@ -87,7 +87,7 @@ extension LocalLeases {
     var running: [WorkerStatus.ID: [JobID]] = [:]
     for runner in await local.held.runners {
       for (id, attempt) in await runner.running {
-        guard let lease = attempt.lease?.lease, lease.holder == nil, case .running(let record) = attempt.phase,
+        guard let lease = attempt.lease?.lease, lease.peer == nil, case .running(let record) = attempt.phase,
           visible?.contains(record.job.runner) ?? true
         else { continue }
         running[WorkerStatus.ID(runner: runner.name, name: lease.worker), default: []].append(id)

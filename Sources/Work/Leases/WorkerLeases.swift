@@ -4,14 +4,14 @@ import JobFiles
 
 /// Routes remote workers' calls: a fetch goes to the runner's owner, calls about a lease to the node that holds the job.
 package actor WorkerLeases: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private nonisolated let router: Router
   private nonisolated let localLeases: LocalLeases
-  private nonisolated let holder: HolderCalls
+  private nonisolated let holder: LeaseCalls
   package nonisolated let spool: ResultSpool
 
-  package init(_ holder: HolderCalls, _ localLeases: LocalLeases, _ spool: ResultSpool) {
-    (services, router) = (holder.services, holder.router)
+  package init(_ holder: LeaseCalls, _ localLeases: LocalLeases, _ spool: ResultSpool) {
+    (core, router) = (holder.core, holder.router)
     (self.holder, self.localLeases, self.spool) = (holder, localLeases, spool)
   }
 
@@ -23,7 +23,7 @@ package actor WorkerLeases: NodeActor {
 
   /// Leases jobs of a runner to a worker and records them as started. Returns an empty array on timeout.
   package func fetch(_ request: WorkRequest) async throws(SupervisorError) -> [LeasedJob] {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     let deadline = ContinuousClock.now + .milliseconds(request.waitMilliseconds)
     do throws(SupervisorError) {
       return try await router.retrying(until: deadline) { () async throws(SupervisorError) -> [LeasedJob] in
@@ -48,7 +48,7 @@ package actor WorkerLeases: NodeActor {
   /// half-close after each request.
   package func fetch(_ request: WorkRequest, until hangUp: HangUp?) async throws(SupervisorError) -> [LeasedJob] {
     guard let hangUp, request.waitMilliseconds > 0 else { return try await fetch(request) }
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     let start = ContinuousClock.now
     var asked = request
     if try router.owner(of: request.runner) == router.node {
@@ -108,7 +108,7 @@ package actor WorkerLeases: NodeActor {
   private struct SpooledUploads: UploadTarget {
     let spool: ResultSpool
     let lease: WorkLease
-    let holder: HolderCalls
+    let holder: LeaseCalls
 
     func put(_ chunks: [[UInt8]]) async throws { try await spool.put(chunks, of: lease, at: holder) }
     func commit(_ tree: FileTree) async throws -> FileCommit { try await spool.commit(tree, of: lease, at: holder) }
@@ -153,8 +153,8 @@ package actor WorkerLeases: NodeActor {
   /// - Parameter isPlanned: whether the node has stopped the process. Otherwise its jobs count as lost.
   package func abandon(_ leases: [WorkLease], isPlanned: Bool) async {
     let report = isPlanned ? .workerStopped : AttemptReport(.expired)
-    let done = Promise<Bool>(on: services.loop)
-    services.tasks.start { [spool, holder] in
+    let done = Promise<Bool>(on: core.loop)
+    core.tasks.start { [spool, holder] in
       _ = await leases.concurrentMap { await spool.abandon($0, with: report, at: holder) }
       done.resolve(true)
     }

@@ -4,7 +4,7 @@ import Synchronization
 /// Serves the peer calls of `workers: "cluster"`, as the owner of jobs and as the node that executes them.
 package final class ClusterWork: Sendable {
   let offers: WorkOffers
-  private let holders: LeaseHolders
+  private let executing: ExecutingPeers
   private let execution: NodeExecution
   private let local: LocalNode
   private let view: ClusterView
@@ -12,22 +12,22 @@ package final class ClusterWork: Sendable {
   let runNumber = Atomic(UInt64.random(in: 0...(.max)))
 
   package init(
-    _ offers: WorkOffers, _ holders: LeaseHolders, execution: NodeExecution, local: LocalNode, view: ClusterView,
+    _ offers: WorkOffers, _ executing: ExecutingPeers, execution: NodeExecution, local: LocalNode, view: ClusterView,
     events: RunnerEvents
   ) {
     self.offers = offers
-    self.holders = holders
+    self.executing = executing
     self.execution = execution
     self.local = local
     self.view = view
-    events.observe { [weak offers, weak holders] event in
+    events.observe { [weak offers, weak executing] event in
       switch event {
       case .hasWork(let runner): offers?.assumeIsolated { $0.noteWork(of: runner) }
       case .needsReview(let queue): offers?.assumeIsolated { $0.scheduleReservations(of: queue) }
-      case .leased(let work, let holder): holders?.assumeIsolated { $0.add(work, of: holder) }
-      case .stopRequested(let work, let lease, let holder): holders?.assumeIsolated { $0.stop(work, lease, at: holder) }
-      case .recalled(let work, let lease, let holder, let mayRestart):
-        holders?.assumeIsolated { $0.recall(work, lease, from: holder, mayRestart: mayRestart) }
+      case .leased(let work, let peer): executing?.assumeIsolated { $0.add(work, of: peer) }
+      case .stopRequested(let work, let lease, let peer): executing?.assumeIsolated { $0.stop(work, lease, at: peer) }
+      case .recalled(let work, let lease, let peer, let mayRestart):
+        executing?.assumeIsolated { $0.recall(work, lease, from: peer, mayRestart: mayRestart) }
       }
     }
   }

@@ -14,10 +14,10 @@ package actor ClusterRestarts: NodeActor {
   /// A node that is not ready this long after its exec is killed by its guard.
   package static let limit = Duration.seconds(30)
 
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private weak var restarter: (any NodeRestarter)?
 
-  package init(_ services: NodeServices) { self.services = services }
+  package init(_ core: NodeCore) { self.core = core }
 
   package func use(_ restarter: any NodeRestarter) { self.restarter = restarter }
 
@@ -28,7 +28,7 @@ package actor ClusterRestarts: NodeActor {
   }
 
   package func restart(_ target: NodeName) async throws(SupervisorError) -> RestartReport {
-    try services.lifecycle.requireOpen()
+    try core.lifecycle.requireOpen()
     guard view.ownership.isMember(target) else {
       throw .nodeUnavailable(target, "no member has that name")
     }
@@ -50,7 +50,7 @@ package actor ClusterRestarts: NodeActor {
     let told = view.ownership.peers
     await tell(told, of: node, begins: begins)
     // The peers send no more calls, and the short ones in flight can finish.
-    if begins, !told.isEmpty { try? await services.loop.sleep(for: .milliseconds(100)) }
+    if begins, !told.isEmpty { try? await core.loop.sleep(for: .milliseconds(100)) }
   }
 
   private func noteRestart(of peer: MemberName, begins: Bool) async {
@@ -59,8 +59,8 @@ package actor ClusterRestarts: NodeActor {
     // Each peer that knows of the restart tells a member that joins.
     if let known = await cluster.restarting[peer], known == view.ownership.members[peer]?.profile.startedAt { return }
     guard let member = await cluster.beginRestart(of: peer) else { return }
-    services.logger.info("member restarting in place", metadata: ["member": "\(peer)"])
-    services.tasks.start { await self.watch(member, in: cluster) }
+    core.logger.info("member restarting in place", metadata: ["member": "\(peer)"])
+    core.tasks.start { await self.watch(member, in: cluster) }
   }
 
   /// Ends the wait for a peer that does not report back.
@@ -68,7 +68,7 @@ package actor ClusterRestarts: NodeActor {
     // The peer's limit begins at its exec, which follows the announcement.
     var deadline = ContinuousClock.now + Self.limit + .seconds(15)
     var (nextProbe, known, newcomers) = (ContinuousClock.now + .seconds(1), starts, Set<NodeName>())
-    while (try? await services.loop.sleep(for: .milliseconds(50))) != nil, deadline > .now,
+    while (try? await core.loop.sleep(for: .milliseconds(50))) != nil, deadline > .now,
       await cluster.restarting[peer.name] == peer.profile.startedAt
     {
       // A member that joins now has missed the announcement, and would declare the peer dead.
@@ -78,9 +78,9 @@ package actor ClusterRestarts: NodeActor {
       await tell(Array(joined.keys), of: peer.nodeName, begins: true)
       guard nextProbe <= .now else { continue }
       nextProbe = .now + .seconds(1)
-      if await PortProbe.isRefused(at: peer.profile.address.rawValue, on: services.loop) { break }
+      if await PortProbe.isRefused(at: peer.profile.address.rawValue, on: core.loop) { break }
       if await deniesRestart(peer, in: cluster) {
-        services.logger.info("the announced restart is over", metadata: ["member": "\(peer.name)"])
+        core.logger.info("the announced restart is over", metadata: ["member": "\(peer.name)"])
         break
       }
       // The next process is there, even if it cannot be asked.

@@ -4,7 +4,7 @@ import Gossip
 
 /// Carries this node's jobs and services through a restart in place (docs/internals/restart.md).
 package actor WorkKeeper: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private let work: ClusterWork
   private let worker: ClusterWorker
   /// The adopted jobs of other owners, until the node has joined.
@@ -13,8 +13,8 @@ package actor WorkKeeper: NodeActor {
   /// How long a restart waits for a moment at which no job is starting or ending.
   private static var patience: Duration { .seconds(30) }
 
-  package init(_ services: NodeServices, _ work: ClusterWork, _ worker: ClusterWorker) {
-    (self.services, self.work, self.worker) = (services, work, worker)
+  package init(_ core: NodeCore, _ work: ClusterWork, _ worker: ClusterWorker) {
+    (self.core, self.work, self.worker) = (core, work, worker)
   }
 
   private var engine: WorkExecution { local.execution.work.execution }
@@ -25,24 +25,24 @@ package actor WorkKeeper: NodeActor {
   /// - Returns: the executors that are in use.
   package func freeze() async throws(RestartRefusal) -> Set<ExecutorName> {
     // With a shared store, a successor takes them within a lease.
-    if services.store.asShared == nil, let held = await heldResults() { throw RestartRefusal(held) }
+    if core.store.asShared == nil, let held = await heldResults() { throw RestartRefusal(held) }
     await setPaused(true)
     let deadline = ContinuousClock.now + Self.patience
     while let obstacle = await obstacle() {
-      guard deadline > .now, services.lifecycle.phase == .open,
-        (try? await services.loop.sleep(for: .milliseconds(10))) != nil
+      guard deadline > .now, core.lifecycle.phase == .open,
+        (try? await core.loop.sleep(for: .milliseconds(10))) != nil
       else { throw RestartRefusal("\(obstacle); try again later") }
     }
     await local.execution.processes.freeze()
-    var executors = await Set(worker.runningExecutors + services.serviceKeeper.executors())
+    var executors = await Set(worker.runningExecutors + core.serviceKeeper.executors())
     for runner in await local.held.runners { executors.formUnion(await runner.runningExecutors) }
     return executors
   }
 
   private func obstacle() async -> String? {
-    if let reason = await services.store.unavailability() { return "its store is unavailable: \(reason)" }
-    if let reason = services.lifecycle.unreadiness { return reason }
-    if services.lifecycle.isPausedForMove { return "its store is being moved" }
+    if let reason = await core.store.unavailability() { return "its store is unavailable: \(reason)" }
+    if let reason = core.lifecycle.unreadiness { return reason }
+    if core.lifecycle.isPausedForMove { return "its store is being moved" }
     if let peer = await view.cluster?.restarting.keys.first { return "node \(peer) is restarting" }
     if let held = await heldResults() { return held }
     var unsettled = await worker.unsettledWork()
@@ -61,7 +61,7 @@ package actor WorkKeeper: NodeActor {
   }
 
   private func setPaused(_ isPaused: Bool) async {
-    guard exchange(&services.lifecycle.isPausedForRestart, with: isPaused) != isPaused else { return }
+    guard exchange(&core.lifecycle.isPausedForRestart, with: isPaused) != isPaused else { return }
     await local.reviewPauses()
     await worker.reviewOffers()
     view.changed()
@@ -69,16 +69,16 @@ package actor WorkKeeper: NodeActor {
 
   /// Renews the leases, and writes what is only in memory. There is no way back from here.
   package func flush() async {
-    await services.loop.withTimeout(.seconds(2)) { [worker] in await worker.renewLeases() }
+    await core.loop.withTimeout(.seconds(2)) { [worker] in await worker.renewLeases() }
     await local.rates.flush()
-    await services.serviceKeeper.suspendOutput()
+    await core.serviceKeeper.suspendOutput()
   }
 
   /// The exec must follow before the loop does anything else.
   package func keep() -> KeptWork {
     let own = local.held.assumeIsolated { $0.runners }.map { $0.assumeIsolated { $0.keep() } }
     let (attempts, peerJobs) = (own.flatMap(\.attempts), worker.assumeIsolated { $0.keep() })
-    let replicas = services.serviceKeeper.assumeIsolated { $0.keptReplicas() }
+    let replicas = core.serviceKeeper.assumeIsolated { $0.keptReplicas() }
     let guarding = engine.assumeIsolated {
       $0.keepGuard(of: attempts + peerJobs.map(\.attempt), replicas.map(\.copy), until: .now + ClusterRestarts.limit)
     }
@@ -98,12 +98,12 @@ package actor WorkKeeper: NodeActor {
     for attempt in kept.attempts { adopted.add(try await engine.adopt(attempt), attempt) }
     for job in kept.peerJobs { _ = try await engine.adopt(job.attempt) }
     peerJobs = kept.peerJobs
-    try await services.serviceKeeper.adopt(kept.replicas)
+    try await core.serviceKeeper.adopt(kept.replicas)
     await local.held.inherit(kept.stops)
     try await ownership.recover(isStandalone: isStandalone, adopting: adopted)
     for (id, (attempt, _, slot)) in adopted.unclaimed {
-      services.logger.warning("killing a job that has ended during the restart", metadata: ["job": "\(id)"])
-      services.tasks.start { [engine, local] in
+      core.logger.warning("killing a job that has ended during the restart", metadata: ["job": "\(id)"])
+      core.tasks.start { [engine, local] in
         await engine.discard(attempt)
         if let slot { local.execution.slots.release(slot) }
       }

@@ -154,8 +154,8 @@ private func readValues(_ bytes: [UInt8]) -> Bool {
     precondition((try? Value(wireBytes: value.wireBytes)) == value, "\(value)")
   }
   read(JobRecord.self)
-  read(ReleaseRequest.self)
-  read(Release.self)
+  read(TransferRequest.self)
+  read(TransferBatch.self)
   read(JobScope.self)
   read(JobPage.self)
   read(JobQuery.self)

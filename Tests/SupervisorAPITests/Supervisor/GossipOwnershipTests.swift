@@ -86,7 +86,7 @@ import Testing
       await ownership.waitForTransfers(of: [own.name, other.name])
       #expect(await ownership.newOwner(of: own.name) == peer)
       _ = await other.running[job.id]?.lease?.close(work, by: .released)
-      let request = ReleaseRequest(runner: own.name, epoch: 2, receiver: peer)
+      let request = TransferRequest(runner: own.name, epoch: 2, receiver: peer)
       let release = try await ownership.giver.release(request).waiting
       #expect(release.offers.map(\.record.job.id) == [job.id])
     }

@@ -15,7 +15,7 @@ import Testing
       let entry = RegisteredRunner(name: job.runner, queue: QueueName(trusted: "away"), epoch: 2, newOwner: owner)
       await giver.begin(ReleasedRunner(entry: entry))
       func offers(to receiver: NodeName, epoch: UInt64) async throws -> [TransferID] {
-        try await giver.release(ReleaseRequest(runner: job.runner, epoch: epoch, receiver: receiver)).waiting.offers
+        try await giver.release(TransferRequest(runner: job.runner, epoch: epoch, receiver: receiver)).waiting.offers
           .map(
             \.transfer)
       }
@@ -39,7 +39,7 @@ import Testing
       _ = try await node.store.create(record, output: nil)
       let entry = RegisteredRunner(name: job.runner, queue: QueueName(trusted: "away"), epoch: 2, newOwner: owner)
       await giver.begin(ReleasedRunner(entry: entry))
-      let request = ReleaseRequest(runner: job.runner, epoch: 2, receiver: owner)
+      let request = TransferRequest(runner: job.runner, epoch: 2, receiver: owner)
       #expect(try await giver.release(request).waiting.offers.map(\.record.unmetDependencies) == [[]])
       await giver.cancel(job.runner)
     }

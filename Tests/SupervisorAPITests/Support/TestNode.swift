@@ -102,10 +102,10 @@ struct TestNode {
     let records = try RecordKeeper(
       path: options.records ?? "\(directory.path)/records", author: MemberName("n1"), rules: SupervisorAPI.recordRules,
       on: loop, logger: .silent,
-      onChange: { [overrides = registry.overrides, schedules = registry.schedules] in
+      onChange: { [catalog = registry.catalog, schedules = registry.schedules] in
         keys.learn($0)
-        overrides.learn($0)
-        schedules.learn($0, templates: overrides.templates)
+        catalog.learn($0)
+        schedules.learn($0, templates: catalog.templates)
       })
     let server = server(options, loop, store, registry, keys, records)
     let address = try await server.listen(on: SocketAddress(host: "127.0.0.1", port: 0))

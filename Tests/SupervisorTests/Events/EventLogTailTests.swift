@@ -117,7 +117,7 @@ struct EventFilterIndexTests {
     async throws
   {
     try await withLog { jobs, log async throws in
-      let (job, store) = (sampleJob(), jobs.services.store)
+      let (job, store) = (sampleJob(), jobs.core.store)
       await jobs.local.add(RunnerSettings(name: job.runner, queue: QueueName(trusted: "q")), isStopped: true, epoch: 1)
       _ = try await store.create(JobRecord(job: job, status: .queued, createdAt: .now), output: nil)
       var request = OutputRequest(stdout: 0, stderr: 0, limit: 100)

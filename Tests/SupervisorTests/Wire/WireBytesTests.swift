@@ -62,8 +62,8 @@ struct WireBytesTests {
     return query
   }
 
-  private var request: ReleaseRequest {
-    ReleaseRequest(
+  private var request: TransferRequest {
+    TransferRequest(
       runner: runner, epoch: 9, receiver: node, acknowledged: [TransferID(trusted: "0123456789abcdef0123456789abcdef")],
       refused: [id], known: activity)
   }
@@ -167,7 +167,7 @@ struct WireBytesTests {
       activity,
       "00000001 00000001 6a01")
     try isWritten(
-      Release(offers: [], activity: activity),
+      TransferBatch(offers: [], activity: activity),
       "00000000 00000001 00000001 6a01")
     try isWritten(
       request,

@@ -48,15 +48,15 @@ import Testing
     try comesBack(offer)
     try comesBack(OfferedJob(transfer: id, record: JobRecord(job: job, createdAt: Timestamp(milliseconds: 5))))
     let activity = GiverActivity(running: [job.id], hasBacklog: true)
-    try comesBack(Release(offers: [offer], activity: activity))
+    try comesBack(TransferBatch(offers: [offer], activity: activity))
     for unmet in [[], [job.id]] {
       var narrowed = offer
       narrowed.record.unmetDependencies = unmet
       // Not by `comesBack`: without its optional trailing fields, the message is valid too.
-      let release = Release(offers: [offer, narrowed], activity: activity)
-      #expect(try Release(wireBytes: release.wireBytes) == release)
+      let release = TransferBatch(offers: [offer, narrowed], activity: activity)
+      #expect(try TransferBatch(wireBytes: release.wireBytes) == release)
     }
-    var request = ReleaseRequest(runner: job.runner, epoch: 9, receiver: NodeName(trusted: "n"))
+    var request = TransferRequest(runner: job.runner, epoch: 9, receiver: NodeName(trusted: "n"))
     try comesBack(request)
     (request.acknowledged, request.refused, request.known) = ([id], [job.id], activity)
     try comesBack(request)

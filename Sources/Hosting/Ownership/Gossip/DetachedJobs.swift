@@ -3,9 +3,9 @@ import Cluster
 /// The jobs that continue on peers and remote workers while this node stops. No runner holds them any more, so they no
 /// longer change here, and can move to their runner's new owner like waiting jobs.
 struct DetachedJobs: NodeComponent {
-  let services: NodeServices
+  let core: NodeCore
 
-  var mayExist: Bool { services.lifecycle.phase == .stopping }
+  var mayExist: Bool { core.lifecycle.phase == .stopping }
 
   func contains(_ record: JobRecord) async -> Bool {
     guard record.status == .running, record.lease != nil else { return false }
@@ -15,7 +15,7 @@ struct DetachedJobs: NodeComponent {
   /// Returns those of a runner.
   func ids(of runner: RunnerName) async throws(SupervisorError) -> [JobID] {
     guard mayExist else { return [] }
-    let running: [JobRecord] = try await mappingStoreErrors(await services.store.all(.running, of: runner) { $0 })
+    let running: [JobRecord] = try await mappingStoreErrors(await core.store.all(.running, of: runner) { $0 })
     var ids: [JobID] = []
     for record in running where await contains(record) { ids.append(record.job.id) }
     return ids

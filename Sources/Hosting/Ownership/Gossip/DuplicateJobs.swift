@@ -14,7 +14,7 @@ package actor DuplicateJobs: NodeActor {
   /// A comparison rests this many times as long as its last page took, so that it leaves most of the time to jobs.
   private static let restFactor = 9
 
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   package nonisolated let resolver: DuplicateResolver
   private let store: any JobNameStore
   /// The live peers, to tell a return or a restart from other changes.
@@ -25,10 +25,10 @@ package actor DuplicateJobs: NodeActor {
   private var suspects: Set<JobID> = []
   private var isChecking = false
 
-  init(_ services: NodeServices, _ store: any JobNameStore, _ names: NameReservations) {
-    self.services = services
+  init(_ core: NodeCore, _ store: any JobNameStore, _ names: NameReservations) {
+    self.core = core
     self.store = store
-    resolver = DuplicateResolver(services, store, names)
+    resolver = DuplicateResolver(core, store, names)
   }
 
   func memberChanged(_ member: Member) {
@@ -42,13 +42,13 @@ package actor DuplicateJobs: NodeActor {
   /// Starts a comparison with a live peer. With an absent one it starts when that returns.
   package func compare(with peer: NodeName) {
     guard view.isPresent(peer.member), comparisons.updateValue(true, forKey: peer) == nil else { return }
-    services.tasks.start { await self.compare(with: peer) }
+    core.tasks.start { await self.compare(with: peer) }
   }
 
   private func compare(with peer: NodeName) async {
     defer { comparisons[peer] = nil }
     var cursor: Int64?
-    while view.isPresent(peer.member), services.lifecycle.phase < .leaving {
+    while view.isPresent(peer.member), core.lifecycle.phase < .leaving {
       // Begin again, unless all is done.
       if cursor == nil, comparisons.updateValue(false, forKey: peer) == false { return }
       let start = ContinuousClock.now
@@ -61,7 +61,7 @@ package actor DuplicateJobs: NodeActor {
         // The peer link may not be up yet.
         cursor = cursor ?? .max
       }
-      guard (try? await services.loop.sleep(for: rest)) != nil else { return }
+      guard (try? await core.loop.sleep(for: rest)) != nil else { return }
     }
   }
 
@@ -71,7 +71,7 @@ package actor DuplicateJobs: NodeActor {
   func check(_ id: JobID) {
     guard view.cluster != nil else { return }
     suspects.insert(id)
-    if !exchange(&isChecking, with: true) { services.tasks.start { await self.checkSuspects() } }
+    if !exchange(&isChecking, with: true) { core.tasks.start { await self.checkSuspects() } }
   }
 
   /// Call this before waiting for a job's end. Another node may have started its own copy of a created job, and the

@@ -10,7 +10,7 @@ import Queueing
 /// A node gives up only its own job, and only while it has the id reserved and has just seen the winner. Two nodes can
 /// therefore never both give way, even if the jobs change meanwhile.
 package actor DuplicateResolver: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private let store: any JobNameStore
   private let names: NameReservations
   private var unsettled: Set<JobID> = []
@@ -22,11 +22,11 @@ package actor DuplicateResolver: NodeActor {
   /// them, and so go to the winner.
   private var hidden: Set<JobID> = []
 
-  init(_ services: NodeServices, _ store: any JobNameStore, _ names: NameReservations) {
-    self.services = services
+  init(_ core: NodeCore, _ store: any JobNameStore, _ names: NameReservations) {
+    self.core = core
     self.store = store
     self.names = names
-    decisions = Waiters(on: services.loop)
+    decisions = Waiters(on: core.loop)
   }
 
   /// Call it on the loop.
@@ -36,22 +36,22 @@ package actor DuplicateResolver: NodeActor {
   func settle(_ ids: [JobID]) {
     guard !ids.isEmpty else { return }
     unsettled.formUnion(ids)
-    if !exchange(&isWorking, with: true) { services.tasks.start { await self.settleAll() } }
+    if !exchange(&isWorking, with: true) { core.tasks.start { await self.settleAll() } }
   }
 
   private func settleAll() async {
     defer { isWorking = false }
-    while !unsettled.isEmpty, services.lifecycle.phase < .leaving {
+    while !unsettled.isEmpty, core.lifecycle.phase < .leaving {
       let ids = Array(exchange(&unsettled, with: []))
       let areSettled = await ids.concurrentMap(atOnce: 32) { (try? await self.settle($0)) == true }
       unsettled.formUnion(zip(ids, areSettled).filter { !$1 }.map(\.0))
-      if !unsettled.isEmpty, (try? await services.loop.sleep(for: .milliseconds(250))) == nil { return }
+      if !unsettled.isEmpty, (try? await core.loop.sleep(for: .milliseconds(250))) == nil { return }
     }
   }
 
   /// - Returns: `false` if the id must be looked at again.
   private func settle(_ id: JobID) async throws -> Bool {
-    guard services.lifecycle.phase == .open else { return false }
+    guard core.lifecycle.phase == .open else { return false }
     if hidden.contains(id), try await find(id)?.status == .running { return false }
     let reservation = await names.reserve([NameClaim(id: id)])
     deciding.insert(id)
@@ -113,7 +113,7 @@ package actor DuplicateResolver: NodeActor {
     if let kept {
       noteRenaming(of: id, to: kept.job.id, peer: peer)
     } else {
-      services.logger.notice(
+      core.logger.notice(
         "a duplicate of a job was started on another node, which keeps its result",
         metadata: ["job": "\(id)", "node": "\(peer)"])
     }
@@ -139,7 +139,7 @@ package actor DuplicateResolver: NodeActor {
   }
 
   private func noteRenaming(of id: JobID, to derived: JobID, peer: NodeName) {
-    services.logger.warning(
+    core.logger.warning(
       "two jobs had the same id; one of them was renamed",
       metadata: ["job": "\(id)", "renamed": "\(derived)", "node": "\(peer)"])
     // A third copy may have been given the same id.
@@ -147,7 +147,7 @@ package actor DuplicateResolver: NodeActor {
   }
 
   private func artifacts(of record: JobRecord) async throws(JobStoreError) -> String? {
-    try await services.store.artifacts(of: record)
+    try await core.store.artifacts(of: record)
   }
 
   private func find(_ id: JobID) async throws(JobStoreError) -> JobRecord? {

@@ -27,7 +27,7 @@ extension QueueLeftovers: WireValue {
 /// Finds out what earlier owners have left of a queue, when each node has its own store. Any member may be one: a job
 /// can outlast several moves. Their rated starts are copied here, so that they also reach the next owner.
 struct FormerOwners: NodeComponent {
-  let services: NodeServices
+  let core: NodeCore
   let giver: JobGiver
 
   /// How long a silent peer delays a change of owner in which it takes no part.
@@ -37,7 +37,7 @@ struct FormerOwners: NodeComponent {
   func leftovers(of queues: [QueueName], after last: RatedStart.ID?) async throws(SupervisorError) -> QueueLeftovers {
     await flushRates()
     let starts = try await ratedStarts(of: queues, after: last)
-    return QueueLeftovers(runners: await giver.runners(of: Set(queues)), starts: starts, now: services.store.time.now)
+    return QueueLeftovers(runners: await giver.runners(of: Set(queues)), starts: starts, now: core.store.time.now)
   }
 
   /// A read of a hung disk may never return, and cannot be cancelled. The queues then leave without their rate windows.
@@ -45,18 +45,18 @@ struct FormerOwners: NodeComponent {
     -> [RatedStart]
   {
     let store = local.rates.store
-    guard services.lifecycle.hasHungDisk else {
+    guard core.lifecycle.hasHungDisk else {
       return try await mappingStoreErrors(await store.ratedStarts(of: queues, after: last))
     }
     let (pages, reading) = AsyncStream.makeStream(of: [RatedStart].self)
-    services.tasks.start {
+    core.tasks.start {
       if let page = try? await store.ratedStarts(of: queues, after: last) { reading.yield(page) }
       reading.finish()
     }
-    if let page = await services.loop.withTimeout(Self.patience / 2, { await pages.first { _ in true } }) ?? nil {
+    if let page = await core.loop.withTimeout(Self.patience / 2, { await pages.first { _ in true } }) ?? nil {
       return page
     }
-    services.logger.warning(
+    core.logger.warning(
       "the rate limits of queues restart, because their starts cannot be read from the hung disk",
       metadata: ["queues": "\(queues.count)", "first": "\(queues.first?.rawValue ?? "")"])
     return []
@@ -70,7 +70,7 @@ struct FormerOwners: NodeComponent {
   {
     guard !queues.isEmpty else { return [:] }
     let nodes = view.ownership.peers.filter { $0 == former || view.ownership.members[$0.member]?.state == .alive }
-    let answers = await nodes.concurrentMap(on: services.loop) { peer in
+    let answers = await nodes.concurrentMap(on: core.loop) { peer in
       await Result.of { () async throws(SupervisorError) in
         try await copy(queues, from: peer, within: peer == former ? ClusterSystem.defaultLimit : Self.patience).runners
       }
@@ -81,7 +81,7 @@ struct FormerOwners: NodeComponent {
       case .success(let runners): for runner in runners { givers[runner, default: []].insert(peer) }
       case .failure(let error) where peer == former: throw error
       case .failure(let error):
-        services.logger.info(
+        core.logger.info(
           "the limits of queues do not count a node that cannot be asked",
           metadata: ["node": "\(peer)", "reason": "\(error)"])
       }
@@ -99,7 +99,7 @@ struct FormerOwners: NodeComponent {
   /// Calls `catchUp` for all queues until it succeeds or the peer is gone.
   func catchUp(with peer: NodeName) async {
     while view.isPresent(peer.member), (try? await catchUp(Array(local.queues.values), with: peer)) == nil {
-      guard (try? await services.loop.sleep(for: Self.patience)) != nil else { return }
+      guard (try? await core.loop.sleep(for: Self.patience)) != nil else { return }
     }
   }
 
@@ -112,7 +112,7 @@ struct FormerOwners: NodeComponent {
       let page = try await peers.ask(peer, within: limit, "the limits of queues") { [last] in
         try await $0.call(Calls.leftovers, (of: queues, after: last))
       }
-      let now = services.store.time.now
+      let now = core.store.time.now
       let starts = page.starts.map { $0.rebased(from: page.now, to: now) }
       if !starts.isEmpty { try await mappingStoreErrors(await local.rates.store.keep(starts, refunding: [])) }
       guard let next = starts.continuation else { return (page.runners, last != nil || !starts.isEmpty) }

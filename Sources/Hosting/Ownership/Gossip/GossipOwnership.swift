@@ -6,23 +6,23 @@ import Logging
 /// Decides who owns a runner when each node has its own store. Of the gossiped claims, the one with the highest epoch
 /// wins, and waiting jobs follow their runner by the two-phase protocol of `JobTransfer.swift`.
 package final class GossipOwnership: NodeComponent, RunnerOwnership {
-  package let services: NodeServices
+  package let core: NodeCore
   private let store: any FullEmbeddedStore
   private let staged: StagedJobs
   package let names: NameReservations
   package let duplicates: DuplicateJobs
   package let giver: JobGiver
   let receiver: JobReceiver
-  var formerOwners: FormerOwners { FormerOwners(services: services, giver: giver) }
+  var formerOwners: FormerOwners { FormerOwners(core: core, giver: giver) }
 
-  package init(_ services: NodeServices, _ store: any FullEmbeddedStore) {
-    self.services = services
+  package init(_ core: NodeCore, _ store: any FullEmbeddedStore) {
+    self.core = core
     self.store = store
-    staged = StagedJobs(store, on: services.loop)
-    names = NameReservations(services, store, staged)
-    duplicates = DuplicateJobs(services, store, names)
-    giver = JobGiver(services, store, staged, names)
-    receiver = JobReceiver(services, store, staged, giver, duplicates)
+    staged = StagedJobs(store, on: core.loop)
+    names = NameReservations(core, store, staged)
+    duplicates = DuplicateJobs(core, store, names)
+    giver = JobGiver(core, store, staged, names)
+    receiver = JobReceiver(core, store, staged, giver, duplicates)
   }
 
   // MARK: Lifecycle
@@ -31,7 +31,7 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
     // Read the transfers before `CrashRecovery` runs. The queues that it restores set timers, which would stay open if
     // this read failed afterwards.
     let transfers = try await mappingStoreErrors(await store.transfers())
-    let released = try await CrashRecovery(store: store, local: local, logger: services.logger, adopted: adopted).run(
+    let released = try await CrashRecovery(store: store, local: local, logger: core.logger, adopted: adopted).run(
       hostsConfigured: isStandalone)
     try await loadRates(of: Array(await local.queues.values))
     await receiver.restore(transfers.incoming)
@@ -54,7 +54,7 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
     let runners = await local.runners.values.filter { $0.epoch > 1 }
     let givers = try? await formerOwners.survey(Array(Set(runners.map(\.queue.name))))
     do { try await loadRates(of: Array(await local.queues.values)) } catch {
-      services.logger.warning("cannot read the windows of rate limits", metadata: ["reason": "\(error)"])
+      core.logger.warning("cannot read the windows of rate limits", metadata: ["reason": "\(error)"])
     }
     for runner in runners {
       for giver in givers?[runner.name] ?? [] { await receiver.beginPull(runner, from: giver) }
@@ -63,11 +63,11 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   package func handle(_ event: ClusterNode.Event) {
     if case .member(let member) = event, member.state == .alive, member.nodeName != node, !member.profile.isDraining {
-      services.tasks.start { await self.formerOwners.catchUp(with: member.nodeName) }
+      core.tasks.start { await self.formerOwners.catchUp(with: member.nodeName) }
     }
     switch event {
     case .member(let member): duplicates.assumeIsolated { $0.memberChanged(member) }
-    case .faults: services.tasks.start { await self.warnOfIsolation() }
+    case .faults: core.tasks.start { await self.warnOfIsolation() }
     case .claim, .mustStop: break
     }
   }
@@ -216,7 +216,7 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
   /// Logs that an isolated node keeps its runners: jobs in an embedded store cannot move without a peer link.
   private func warnOfIsolation() async {
     guard let time = await view.lastingIsolation, view.ownership.hasRunners else { return }
-    services.logger.warning(
+    core.logger.warning(
       "no member can call this node, and its runners stay here, since their jobs are in its own store",
       metadata: ["seconds": "\(time.components.seconds)"])
   }

@@ -18,12 +18,12 @@ struct ReleasedRunner: Sendable {
 /// pulls the waiting ones. This node commits the change of owner before the first job moves.
 /// If it stops, the jobs that run on peers and remote workers move too.
 package actor JobGiver: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private let store: any FullEmbeddedStore
   private let staged: StagedJobs
   private let names: NameReservations
   private let retries: TransferRetries
-  private nonisolated var detached: DetachedJobs { DetachedJobs(services: services) }
+  private nonisolated var detached: DetachedJobs { DetachedJobs(core: core) }
   private var released: [RunnerName: ReleasedRunner] = [:]
   /// The task that transfers each released runner's jobs, and whether none of them waits here any more.
   private var progress: [RunnerName: (task: Task<Void, Never>, isIdle: Bool)] = [:]
@@ -43,13 +43,13 @@ package actor JobGiver: NodeActor {
     let progress: Waiters
   }
 
-  init(_ services: NodeServices, _ store: any FullEmbeddedStore, _ staged: StagedJobs, _ names: NameReservations) {
-    self.services = services
+  init(_ core: NodeCore, _ store: any FullEmbeddedStore, _ staged: StagedJobs, _ names: NameReservations) {
+    self.core = core
     self.store = store
     self.staged = staged
     self.names = names
-    retries = TransferRetries(services.lifecycle, on: services.loop)
-    decisions = Waiters(on: services.loop)
+    retries = TransferRetries(core.lifecycle, on: core.loop)
+    decisions = Waiters(on: core.loop)
   }
 
   /// How long a new owner that does not pull its jobs delays a shutdown.
@@ -87,7 +87,7 @@ package actor JobGiver: NodeActor {
     let deadline = ContinuousClock.now + Self.handOverLimit
     while let name = released.first(where: { isPending($0.key, $0.value) })?.key {
       guard deadline > .now, await view.change(within: .milliseconds(20)) else {
-        return services.logger.warning(
+        return core.logger.warning(
           "jobs that were not handed over wait for this node's return", metadata: ["runner": "\(name)"])
       }
     }
@@ -122,7 +122,7 @@ package actor JobGiver: NodeActor {
   private func signals(of former: ReleasedRunner) -> Signals {
     let queue = former.entry.queue
     if signals[queue] == nil {
-      signals[queue] = Signals(changes: ChangeSignal(on: services.loop), progress: Waiters(on: services.loop))
+      signals[queue] = Signals(changes: ChangeSignal(on: core.loop), progress: Waiters(on: core.loop))
     }
     return signals[queue]!
   }
@@ -142,7 +142,7 @@ package actor JobGiver: NodeActor {
     changed(name)
     released[name] = former
     settled.remove(name)
-    progress[name] = (Task(executorPreference: services.loop) { await self.transferJobs(of: name) }, false)
+    progress[name] = (Task(executorPreference: core.loop) { await self.transferJobs(of: name) }, false)
     await former.runner?.observe(
       handler {
         $0.changed(queue: queue)
@@ -173,7 +173,7 @@ package actor JobGiver: NodeActor {
     settled.remove(name)
     outgoing.withdraw(name)
     task.cancel()
-    progress[name]?.task = Task(executorPreference: services.loop) {
+    progress[name]?.task = Task(executorPreference: core.loop) {
       await task.value
       await self.transferJobs(of: name)
     }
@@ -206,7 +206,7 @@ package actor JobGiver: NodeActor {
     // The runner may have returned to this node meanwhile, and loaded these jobs again.
     for (index, id) in ids.enumerated() where released[name]?.runner === runner {
       await runner.queue.withdraw(id)
-      if (index + 1).isMultiple(of: 2000) { await services.loop.yieldToIO() }
+      if (index + 1).isMultiple(of: 2000) { await core.loop.yieldToIO() }
     }
   }
 
@@ -286,7 +286,7 @@ package actor JobGiver: NodeActor {
           }
           remove(name)
           // Leases outlast a shutdown, and the next run needs the registration to resume them.
-          if services.lifecycle.phase < .stopping { try? await store.forgetReleased(name) }
+          if core.lifecycle.phase < .stopping { try? await store.forgetReleased(name) }
           return
         }
         try await peers.ask(former.newOwner, within: nil, "the jobs of runner \(name)") {
@@ -294,10 +294,10 @@ package actor JobGiver: NodeActor {
         }
         // `receive` returns when the new owner has finished pulling, so usually no job is left. If one is, asking again
         // at once would most likely fail to move it too, so pause first.
-        try await services.loop.sleep(for: pause.next())
+        try await core.loop.sleep(for: pause.next())
       } catch {
         guard !Task.isCancelled else { return }
-        services.logger.debug(
+        core.logger.debug(
           "jobs wait for their runner's new owner",
           metadata: ["runner": "\(name)", "node": "\(former.newOwner)", "reason": "\(error)"])
         guard await view.change(within: pause.next()) else { return }
@@ -319,15 +319,15 @@ package actor JobGiver: NodeActor {
 
   /// Offers the next batch of waiting jobs to the runner's new owner and reports the jobs that run here. Long-polls
   /// while there is neither an offer nor a change to report.
-  func release(_ request: ReleaseRequest) async throws(SupervisorError) -> LeaseRelease {
+  func release(_ request: TransferRequest) async throws(SupervisorError) -> TransferOffer {
     // This call has no timeout. After errors, the new owner starts later jobs, as if this node were down.
-    if services.lifecycle.hasHungDisk { throw .store(.unavailable("the disk of node \(node) hangs")) }
+    if core.lifecycle.hasHungDisk { throw .store(.unavailable("the disk of node \(node) hangs")) }
     try await forgetMoved(request.acknowledged)
     await fail(request.refused, of: request.runner, "its id belongs to another job at \(request.receiver)")
     while true {
       guard let former = released[request.runner] else {
         guard await local.runners[request.runner] == nil else { throw notReleased(request.runner) }
-        return LeaseRelease(waiting: .empty)
+        return TransferOffer(waiting: .empty)
       }
       let signals = signals(of: former)
       let seenChangeCount = signals.changes.count
@@ -361,7 +361,7 @@ package actor JobGiver: NodeActor {
       }
       if !moving.isEmpty {
         for offer in moving { outgoing.offer(offer.record, to: request.receiver, as: offer.transfer) }
-        return LeaseRelease(leased: moving, waiting: Release(offers: [], activity: activity))
+        return TransferOffer(leased: moving, waiting: TransferBatch(offers: [], activity: activity))
       }
       if !records.isEmpty || activity != request.known && !isWithheld {
         let offers = records.map { record in
@@ -370,10 +370,10 @@ package actor JobGiver: NodeActor {
           return OfferedJob(transfer: id, record: record)
         }
         let histories = try? await store.histories(records.map(\.job.id))
-        let batch = Release(
+        let batch = TransferBatch(
           offers: offers, activity: activity, histories: histories?.map { $0 ?? "" } ?? [],
           pieces: await pieces(of: records))
-        return LeaseRelease(waiting: batch)
+        return TransferOffer(waiting: batch)
       }
       // A backlog without an offer may be due to a failed read, whose end nothing signals.
       await signals.changes.wait(after: seenChangeCount, atMost: activity.hasBacklog || isWithheld ? .seconds(1) : nil)
@@ -382,7 +382,7 @@ package actor JobGiver: NodeActor {
   }
 
   /// Reads one batch of the jobs that move with their leases.
-  private func leasedOffers(for request: ReleaseRequest) async throws(SupervisorError) -> [LeasedOffer] {
+  private func leasedOffers(for request: TransferRequest) async throws(SupervisorError) -> [LeasedOffer] {
     var (offers, bytes) = ([LeasedOffer](), 0)
     let ids = try await detached.ids(of: request.runner)
     for id in ids.prefix(Self.batchJobs) where bytes < Self.batchBytes {
@@ -395,7 +395,7 @@ package actor JobGiver: NodeActor {
 
   /// Returns the jobs that may go on running after this node has stopped: remote workers keep their leases.
   private func detachedJobs(of name: RunnerName) async throws(SupervisorError) -> Set<JobID> {
-    guard services.lifecycle.phase == .stopping else { return [] }
+    guard core.lifecycle.phase == .stopping else { return [] }
     var ids = Set(try await mappingStoreErrors(await store.all(.running, of: name, \.job.id)))
     ids.subtract(await local.held.jobs(lentBy: name))
     return ids
@@ -512,7 +512,7 @@ package actor JobGiver: NodeActor {
         try await peers.ask(receiver, "jobs that were moved") { try await $0.call(Calls.confirm, ids) }
         try await forgetMoved(ids)
       } catch {
-        services.logger.debug(
+        core.logger.debug(
           "cannot reach a node to which jobs were moved", metadata: ["node": "\(receiver)", "reason": "\(error)"])
       }
     }
@@ -520,9 +520,9 @@ package actor JobGiver: NodeActor {
   }
 }
 
-extension Release {
+extension TransferBatch {
   /// The response of a node that has nothing of the runner.
-  static var empty: Release { Release(offers: [], activity: GiverActivity(running: [], hasBacklog: false)) }
+  static var empty: TransferBatch { TransferBatch(offers: [], activity: GiverActivity(running: [], hasBacklog: false)) }
 }
 
 extension Job {

@@ -5,7 +5,7 @@ import Logging
 /// The receiver's side of `JobTransfer.swift`: pulls a runner's jobs from its previous owner. No local job overtakes
 /// one that still waits there, and jobs that still run there occupy slots here.
 actor JobReceiver: NodeActor {
-  nonisolated let services: NodeServices
+  nonisolated let core: NodeCore
   private let store: any FullEmbeddedStore
   private let staged: StagedJobs
   /// Passes on jobs whose runner has left this node again.
@@ -19,16 +19,16 @@ actor JobReceiver: NodeActor {
   private var attempts: [TransferID: (artifacts: String?, start: Timestamp)] = [:]
 
   init(
-    _ services: NodeServices, _ store: any FullEmbeddedStore, _ staged: StagedJobs, _ forwarder: JobGiver,
+    _ core: NodeCore, _ store: any FullEmbeddedStore, _ staged: StagedJobs, _ forwarder: JobGiver,
     _ duplicates: DuplicateJobs
   ) {
-    self.services = services
+    self.core = core
     self.store = store
     self.staged = staged
     self.forwarder = forwarder
     self.duplicates = duplicates
-    retries = TransferRetries(services.lifecycle, on: services.loop)
-    tasks = BackgroundTasks(on: services.loop)
+    retries = TransferRetries(core.lifecycle, on: core.loop)
+    tasks = BackgroundTasks(on: core.loop)
   }
 
   /// How long a live but unreachable giver may block local jobs from starting.
@@ -51,7 +51,7 @@ actor JobReceiver: NodeActor {
   /// Pulls a runner's jobs at its previous owner's request. Returns when they have arrived and none runs there any
   /// more.
   func receive(_ name: RunnerName, epoch: UInt64, from giver: NodeName) async throws(SupervisorError) {
-    try services.lifecycle.refuseIfStopping()
+    try core.lifecycle.refuseIfStopping()
     let runner = try await local.runner(name)
     guard runner.epoch >= epoch else { throw SupervisorError.runnerNotFound(name) }
     await beginPull(runner, from: giver)
@@ -78,7 +78,7 @@ actor JobReceiver: NodeActor {
       await self.pull(runner, transfer, hasRates: hasRates)
       await self.endPull(runner, transfer)
     }
-    pulls[transfer] = (runner, task, Waiters(on: services.loop))
+    pulls[transfer] = (runner, task, Waiters(on: core.loop))
   }
 
   private func endPull(_ runner: Runner, _ transfer: Backlog.Transfer) async {
@@ -91,14 +91,14 @@ actor JobReceiver: NodeActor {
   private func pull(_ runner: Runner, _ transfer: Backlog.Transfer, hasRates: Bool) async {
     var hasRates = hasRates
     let (giver, queue) = (transfer.giver, runner.queue)
-    var request = ReleaseRequest(runner: runner.name, epoch: runner.epoch, receiver: node)
+    var request = TransferRequest(runner: runner.name, epoch: runner.epoch, receiver: node)
     var pause = RetryDelay(from: .milliseconds(20), upTo: .seconds(2))
     // Set while calls to the giver fail: the time at which the queue stops waiting for the giver's jobs.
     var deadline: ContinuousClock.Instant?
     var running: [Backlog.Ticket] = []
     while await local.runners[runner.name] === runner, !Task.isCancelled {
       do throws(SupervisorError) {
-        if !hasRates { try await FormerOwners(services: services, giver: forwarder).catchUp([queue], with: giver) }
+        if !hasRates { try await FormerOwners(core: core, giver: forwarder).catchUp([queue], with: giver) }
         hasRates = true
         // First resolve the jobs that are still staged from an earlier offer: they precede those that are offered next.
         try await claimStaged(from: giver, of: runner.name)
@@ -117,7 +117,7 @@ actor JobReceiver: NodeActor {
           try await take(response, from: transfer, runner, &request)
           // Back off while the giver cannot commit any move.
           if request.acknowledged.isEmpty {
-            guard (try? await services.loop.sleep(for: pause.next())) != nil else { return }
+            guard (try? await core.loop.sleep(for: pause.next())) != nil else { return }
           } else {
             pause.reset()
           }
@@ -136,7 +136,7 @@ actor JobReceiver: NodeActor {
         }
         let now = ContinuousClock.now
         if let deadline, deadline < now {
-          services.logger.warning(
+          core.logger.warning(
             "starting jobs although a former owner of their runner is unreachable",
             metadata: ["runner": "\(runner.name)", "node": "\(giver)", "reason": "\(error)"])
           await queue.end(transfer)
@@ -147,9 +147,9 @@ actor JobReceiver: NodeActor {
     }
   }
 
-  private func send(_ request: ReleaseRequest, to giver: NodeName) async throws(SupervisorError) -> LeaseRelease {
+  private func send(_ request: TransferRequest, to giver: NodeName) async throws(SupervisorError) -> TransferOffer {
     try await peers.ask(giver, within: nil, "the jobs of runner \(request.runner)") {
-      try await $0.call(Calls.releaseWithLeases, request)
+      try await $0.call(Calls.transfer, request)
     }
   }
 
@@ -190,17 +190,17 @@ actor JobReceiver: NodeActor {
       do throws(SupervisorError) {
         return await runner.queue.countElsewhere(try await Backlog.Ticket.started(ids, in: store))
       } catch {
-        services.loop.taskFailures.noteRetry(to: "read the limits of running jobs", "\(error)")
-        services.logger.warning(
+        core.loop.taskFailures.noteRetry(to: "read the limits of running jobs", "\(error)")
+        core.logger.warning(
           "cannot read the limits of running jobs, trying again",
           metadata: ["runner": "\(runner.name)", "reason": "\(error)"])
       }
-    } while (try? await services.loop.sleep(for: .seconds(1))) != nil
+    } while (try? await core.loop.sleep(for: .seconds(1))) != nil
   }
 
   /// Stages the offered jobs, claims them from the giver, and admits those that it moved.
   private func take(
-    _ response: LeaseRelease, from transfer: Backlog.Transfer, _ runner: Runner, _ request: inout ReleaseRequest
+    _ response: TransferOffer, from transfer: Backlog.Transfer, _ runner: Runner, _ request: inout TransferRequest
   ) async throws(SupervisorError) {
     let release = response.waiting
     var jobs = release.offers.enumerated().map { index, offer in
@@ -261,7 +261,7 @@ actor JobReceiver: NodeActor {
 
   /// Admits staged jobs that the giver confirms as moved.
   func confirm(_ ids: [TransferID]) async throws(SupervisorError) {
-    guard services.lifecycle.opened != nil else { throw SupervisorError.joining }
+    guard core.lifecycle.opened != nil else { throw SupervisorError.joining }
     let ordered = await staged.incoming.inQueueOrder(ids)
     if let error = await resolveInOrder(ordered.map { ($0, true) }).first { throw error }
   }
@@ -272,7 +272,7 @@ actor JobReceiver: NodeActor {
       do {
         try await claimStaged(from: giver)
       } catch {
-        services.logger.debug(
+        core.logger.debug(
           "cannot reach a node that may have moved jobs here",
           metadata: ["node": "\(giver)", "reason": "\(error)"])
       }
@@ -319,7 +319,7 @@ actor JobReceiver: NodeActor {
   /// running, or have requeued, a job that precedes them, and the pull makes the queue wait for that job.
   private func resumePull(of name: RunnerName, from giver: NodeName) async {
     guard pulls[Backlog.Transfer(runner: name, giver: giver)] == nil, view.isPresent(giver.member),
-      (try? services.lifecycle.refuseIfStopping()) != nil, let runner = await local.runners[name]
+      (try? core.lifecycle.refuseIfStopping()) != nil, let runner = await local.runners[name]
     else { return }
     await beginPull(runner, from: giver)
   }

@@ -12,7 +12,7 @@ extension LeasedOwnership {
   /// Runs until it is cancelled.
   func checkHoldersPeriodically() async {
     var (pause, skips) = (Self.holderInterval, 0)
-    await services.loop.repeating(every: pause, first: .zero) {
+    await core.loop.repeating(every: pause, first: .zero) {
       skips -= 1
       guard await local.held.count > 0 || skips < 0 else { return }
       let start = ContinuousClock.now
@@ -48,13 +48,13 @@ extension LeasedOwnership {
       if !unheld.isEmpty { try await repair(unheld) }
       return true
     } catch {
-      services.logger.debug("cannot check the running jobs, trying again", metadata: ["reason": "\(error)"])
+      core.logger.debug("cannot check the running jobs, trying again", metadata: ["reason": "\(error)"])
       return false
     }
   }
 
   /// Without its lease, or while it stops, a node lets go of its leased jobs on purpose.
-  var mayHoldJobs: Bool { !services.lifecycle.isSuspended && services.lifecycle.phase <= .open }
+  var mayHoldJobs: Bool { !core.lifecycle.isSuspended && core.lifecycle.phase <= .open }
 
   /// Ends the attempts that the store has lost, or whose ends another owner has taken.
   /// - Parameter suspects: most have merely ended since they were listed.
@@ -70,7 +70,7 @@ extension LeasedOwnership {
     for (record, holder) in held {
       let row = rows[record.job.id].flatMap { $0.lease?.number == record.lease?.number ? $0 : nil }
       guard row?.session != shared.session, await holder.discard(record, hasOtherOwner: row != nil) else { continue }
-      services.tasks.start { [backlogs] in
+      core.tasks.start { [backlogs] in
         _ = try? await holder.attemptEndsJob(record.job.id)
         await backlogs.reloadPaced([record.job.runner])
       }
@@ -96,7 +96,7 @@ extension LeasedOwnership {
       await hold(for: owned) { await $0.resume(Backlog.Ticket(started: record), record) }
     }
     if !dead.isEmpty {
-      services.logger.warning("returning jobs without a process to their owners", metadata: ["jobs": "\(dead.count)"])
+      core.logger.warning("returning jobs without a process to their owners", metadata: ["jobs": "\(dead.count)"])
       try await shared.disown(rows.filter { dead.contains($0.id) })
     }
     _ = await runnerless.map(\.job).concurrentMap(atOnce: 64) { [local] job in

@@ -7,7 +7,7 @@ import Synchronization
 /// Ownership with a shared store. Gossip reports who looks dead; the store decides who owns. A node runs jobs only
 /// while it holds a lease, and loses its runners when that lease ends or has gone unrenewed for a while.
 package actor LeasedOwnership: NodeActor, RunnerOwnership {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   let shared: any ClusterStore
   let backlogs: SharedBacklogs
   package nonisolated let leases: PeerLeases
@@ -21,12 +21,12 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
   private var lastRenewal = ContinuousClock.now
   private let tasks: BackgroundTasks
 
-  package init(_ services: NodeServices, _ shared: any ClusterStore) {
-    self.services = services
+  package init(_ core: NodeCore, _ shared: any ClusterStore) {
+    self.core = core
     self.shared = shared
-    backlogs = SharedBacklogs(services, shared)
-    leases = PeerLeases(services, shared)
-    tasks = BackgroundTasks(on: services.loop)
+    backlogs = SharedBacklogs(core, shared)
+    leases = PeerLeases(core, shared)
+    tasks = BackgroundTasks(on: core.loop)
   }
 
   /// How often to poll the store for runners without a live owner, in addition to event-driven checks.
@@ -40,13 +40,13 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
     if adopted == nil { await local.killOrphans([]) }
     try await mappingStoreErrors(await shared.begin())
     if let adopted { try await resume(adopted) }
-    services.tasks.start { await self.checkHoldersPeriodically() }
-    services.tasks.start { [self] in await services.loop.repeating(every: Self.pollInterval) { await poll() } }
+    core.tasks.start { await self.checkHoldersPeriodically() }
+    core.tasks.start { [self] in await core.loop.repeating(every: Self.pollInterval) { await poll() } }
   }
 
   private func poll() {
     let isOverdue = lastRenewal.duration(to: .now) > PeerLease.silenceLimit - Self.pollInterval
-    if services.lifecycle.set(.overdueLease, isOverdue) { view.changed() }
+    if core.lifecycle.set(.overdueLease, isOverdue) { view.changed() }
     reconciliation.request()
   }
 
@@ -54,7 +54,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
   /// read their backlogs, which would find those jobs abandoned.
   private func resume(_ adopted: AdoptedAttempts) async throws(SupervisorError) {
     let all = try await mappingStoreErrors(await shared.ownedRunners())
-    let records = await Array(adopted.unclaimed.keys).concurrentMap(on: services.loop) { [shared] id in
+    let records = await Array(adopted.unclaimed.keys).concurrentMap(on: core.loop) { [shared] id in
       await Result.of { () async throws(JobStoreError) in try await shared.record(id) }
     }
     for entry in try await mappingStoreErrors(await shared.claim(all.filter(\.isMine).map(\.runner), consented: false))
@@ -82,24 +82,24 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
 
   package func learnRunners() async throws(SupervisorError) {
     // A node without a lease refuses calls with its own reason.
-    if !services.lifecycle.isSuspended { try await learnOwners() }
+    if !core.lifecycle.isSuspended { try await learnOwners() }
   }
 
   package func open(at address: String?) async -> [PlacementAction] {
     // A failure is only logged: the store keeps the address in memory, and writes it if it inserts the lease again.
     do { if let address { try await shared.noteJoined(at: address) } } catch {
-      services.logger.warning("cannot record in the store that this node has joined", metadata: ["reason": "\(error)"])
+      core.logger.warning("cannot record in the store that this node has joined", metadata: ["reason": "\(error)"])
     }
     return await failovers()
   }
 
   package nonisolated func handle(_ event: ClusterNode.Event) {
     guard case .member(let member) = event else { return }
-    if member.state == .failed { services.tasks.start { await self.leases.endLease(of: member) } }
+    if member.state == .failed { core.tasks.start { await self.leases.endLease(of: member) } }
     guard member.state == .left else { return }
     // It releases its lease shortly after leaving. Its jobs on peers and workers cannot renew theirs until adopted.
-    services.tasks.start { [services, reconciliation] in
-      for _ in 0..<6 where (try? await services.loop.sleep(for: .milliseconds(250))) != nil { reconciliation.request() }
+    core.tasks.start { [core, reconciliation] in
+      for _ in 0..<6 where (try? await core.loop.sleep(for: .milliseconds(250))) != nil { reconciliation.request() }
     }
   }
 
@@ -117,24 +117,24 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
     case .leaseHeld(let end):
       lastRenewal = .now
       local.leaseLosses.withLock { $0.noteRenewal(at: .now, until: end) }
-      services.tasks.start { await self.local.execution.processes.setKillDeadline(to: end) }
+      core.tasks.start { await self.local.execution.processes.setKillDeadline(to: end) }
     case .leaseLost(let reason):
       if local.execution.processes.assumeIsolated({ $0.guardsFencedWork }) {
         local.leaseLosses.withLock { $0.noteKilledWork() }
       }
-      services.lifecycle.suspend(reason)
+      core.lifecycle.suspend(reason)
       local.execution.work.assumeIsolated { [node] in $0.fence("its node \(node) lost its lease on the database") }
       view.changed()
-      services.tasks.start { await self.stopAtOnce(reason) }
+      core.tasks.start { await self.stopAtOnce(reason) }
     case .leaseRegained:
       local.execution.work.assumeIsolated { $0.endFence() }
-      services.lifecycle.resume()
+      core.lifecycle.resume()
       reconciliation.request()
-    case .queued(let names): services.tasks.start { await self.backlogs.reloadPaced(names) }
+    case .queued(let names): core.tasks.start { await self.backlogs.reloadPaced(names) }
     case .recovered:
-      services.tasks.start { await self.backlogs.reload(nil) }
+      core.tasks.start { await self.backlogs.reload(nil) }
       // A failover may have lost attempts, and a slow check before it may have put off the next by a minute.
-      services.tasks.start { await self.checkHolders() }
+      core.tasks.start { await self.checkHolders() }
     // Handle these two without a task: the store's next response may enqueue a job of this node behind the announced
     // jobs, and the queue must know by then that it has to wait for them.
     case .arriving(let name, let position): backlogs.expectJobs(of: name, after: position)
@@ -144,7 +144,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
 
   /// Releases all runners and kills their jobs immediately, because this node has lost its lease.
   func stopAtOnce(_ reason: String) async {
-    await services.serviceKeeper.fence()
+    await core.serviceKeeper.fence()
     await backlogs.cancelWaits()
     let detached = await local.detachAll()
     for runner in detached {
@@ -162,7 +162,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
   package func failovers() async -> [PlacementAction] {
     await releaseIfIsolated()
     do throws(SupervisorError) {
-      if !services.lifecycle.isSuspended { await leases.tryToEndLeases() }
+      if !core.lifecycle.isSuspended { await leases.tryToEndLeases() }
       let all = try await learnOwners()
       let repaired = try await repairOwners(all)
       var state = await local.placementState
@@ -170,7 +170,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
         state.candidates = try await mappingStoreErrors(await renewingNodes())
       }
       let due = view.ownership.due(all, state)
-      guard !services.lifecycle.isSuspended else { return [] }
+      guard !core.lifecycle.isSuspended else { return [] }
       await backlogs.catchUp()
       // Reclaiming this process's own runners after a lost lease does not count as adoption.
       let own = Set(all.filter(\.isMine).map(\.runner.name))
@@ -179,7 +179,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
       return repaired + cleanups
         + (due.isEmpty ? [] : [.host(due, .vacant(adopted: due.count { !own.contains($0.name) }))])
     } catch {
-      services.logger.debug("cannot look for runners to take over, trying again", metadata: ["reason": "\(error)"])
+      core.logger.debug("cannot look for runners to take over, trying again", metadata: ["reason": "\(error)"])
       return []
     }
   }
@@ -197,11 +197,11 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
   private func repairOwners(_ rows: [OwnedRunner]) async throws(SupervisorError) -> [PlacementAction] {
     let (changing, holders) = (await local.removing.union(local.acquiring), await leases.holders)
     let entries = repairs.due(rows, view.ownership, changing: changing, leaseholders: holders, at: .now)
-    guard !entries.isEmpty, !services.lifecycle.isSuspended else { return [] }
+    guard !entries.isEmpty, !core.lifecycle.isSuspended else { return [] }
     try await withEach(entries) { [shared] (entry) async throws(SupervisorError) in
       try await mappingStoreErrors(await shared.save(entry))
     }
-    services.logger.warning(
+    core.logger.warning(
       "the database had lost changes of runners; saved them again",
       metadata: ["runners": "\(entries.map(\.name.rawValue).sorted().joined(separator: ", "))"])
     return [.host(entries, .missing)]
@@ -212,7 +212,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
   ) async throws(SupervisorError) -> [RegisteredRunner] {
     let owned = try await mappingStoreErrors(await shared.claim(entries, consented: former != nil))
     var newlyHosted: [RunnerName] = []
-    for entry in owned where await local.runners[entry.name]?.epoch != entry.epoch && !services.lifecycle.isSuspended {
+    for entry in owned where await local.runners[entry.name]?.epoch != entry.epoch && !core.lifecycle.isSuspended {
       // Drop a `Runner` actor that is still hosted under an older epoch: another node may have owned the runner since,
       // without this node noticing.
       _ = await local.detach(entry.name, for: node, epoch: entry.epoch)
@@ -298,7 +298,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
     await local.rates.flush()
     do throws(JobStoreError) { try await shared.release(names) } catch {
       await local.setOpen(names, true)
-      return services.logger.warning(
+      return core.logger.warning(
         "no member can call this node, and its runners cannot be released yet", metadata: ["reason": "\(error)"])
     }
     for runner in hosted {
@@ -307,7 +307,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
       let successor = view.ownership.place(runner.settings.queue, besides: node) ?? node
       await release(runner.name, to: successor, epoch: runner.epoch)
     }
-    services.logger.warning(
+    core.logger.warning(
       "no member can call this node: others take its runners, and running jobs finish here",
       metadata: [
         "seconds": "\(time.components.seconds)", "runners": "\(names.map(\.rawValue).joined(separator: ", "))",

@@ -8,15 +8,15 @@ import Logging
 /// A lease is ended for one of three reasons: its holder reports that it has stopped, the holder is absent and has not
 /// renewed for a full lease period, or its process is certainly gone. A silent holder loses its runners earlier.
 package actor PeerLeases: NodeActor {
-  package nonisolated let services: NodeServices
+  package nonisolated let core: NodeCore
   private let shared: any ClusterStore
   /// The peers that had a lease at the last poll.
   private(set) var holders: [NodeName] = []
   /// The members whose port a poll is probing.
   private var probed: Set<MemberName> = []
 
-  init(_ services: NodeServices, _ shared: any ClusterStore) {
-    self.services = services
+  init(_ core: NodeCore, _ shared: any ClusterStore) {
+    self.core = core
     self.shared = shared
   }
 
@@ -33,19 +33,19 @@ package actor PeerLeases: NodeActor {
     guard await shared.declareLeaseOver() else { return .inForce }
     for runner in await local.held.runners where await !runner.isQuiescent { return .inForce }
     if await local.execution.work.execution.isExecutingLeases { return .inForce }
-    return await services.serviceKeeper.hasExclusiveCopies() ? .inForce : .over
+    return await core.serviceKeeper.hasExclusiveCopies() ? .inForce : .over
   }
 
   /// After a lease loss, waits until no job runs here, then tells the peers that they may take over immediately.
   func announceLoss() async {
-    guard services.lifecycle.isSuspended else { return }
+    guard core.lifecycle.isSuspended else { return }
     for runner in await local.held.runners { await runner.waitUntilQuiescent() }
-    while services.lifecycle.isSuspended, await local.execution.work.execution.isExecutingLeases {
-      guard (try? await services.loop.sleep(for: .milliseconds(20))) != nil else { return }
+    while core.lifecycle.isSuspended, await local.execution.work.execution.isExecutingLeases {
+      guard (try? await core.loop.sleep(for: .milliseconds(20))) != nil else { return }
     }
-    await services.serviceKeeper.waitForExclusiveCopies()
+    await core.serviceKeeper.waitForExclusiveCopies()
     let session = Int(shared.session)
-    guard services.lifecycle.isSuspended, !Task.isCancelled else { return }
+    guard core.lifecycle.isSuspended, !Task.isCancelled else { return }
     await peers.notify(view.ownership.peers) { try await $0.call(Calls.leaseIsOver, session) }
   }
 
@@ -53,8 +53,8 @@ package actor PeerLeases: NodeActor {
 
   /// Handles a peer's report that it has lost its lease.
   func leaseIsOver(_ session: Int64) {
-    guard !services.lifecycle.isSuspended, services.lifecycle.phase == .open else { return }
-    services.tasks.start {
+    guard !core.lifecycle.isSuspended, core.lifecycle.phase == .open else { return }
+    core.tasks.start {
       await self.tryToEndLeases(declaredOver: session)
       self.reconciliation.request()
     }
@@ -63,7 +63,7 @@ package actor PeerLeases: NodeActor {
   /// Ends the leases that are over. Only logs a failure, so as not to delay the adoption of known orphans.
   func tryToEndLeases(declaredOver: Int64? = nil) async {
     do throws(SupervisorError) { try await endLeases(declaredOver: declaredOver) } catch {
-      services.logger.debug("cannot end leases, trying again", metadata: ["reason": "\(error)"])
+      core.logger.debug("cannot end leases, trying again", metadata: ["reason": "\(error)"])
     }
   }
 
@@ -90,7 +90,7 @@ package actor PeerLeases: NodeActor {
       guard case .end = verdict else { continue }
       let ended = try await mappingStoreErrors(await shared.end([ending]))
       if !ended.isEmpty {
-        services.logger.notice(
+        core.logger.notice(
           "a node's lease has expired", metadata: ["node": "\(lease.node)", "silent": "\(lease.silence)"])
       }
     }
@@ -107,11 +107,11 @@ package actor PeerLeases: NodeActor {
     for lease in forfeiting {
       do throws(JobStoreError) {
         guard case let count = try await shared.releaseRunners(of: lease), count > 0 else { continue }
-        services.logger.notice(
+        core.logger.notice(
           "a node does not renew its lease; its runners move, and its own jobs wait for the lease",
           metadata: ["node": "\(lease.node)", "runners": "\(count)"])
       } catch {
-        services.logger.warning(
+        core.logger.warning(
           "cannot release the runners of a silent node, trying again",
           metadata: ["node": "\(lease.node)", "reason": "\(error)"])
       }
@@ -126,7 +126,7 @@ package actor PeerLeases: NodeActor {
       guard let member = view.ownership.members[name.member], member.state == .failed,
         probed.insert(member.name).inserted
       else { continue }
-      services.tasks.start { await self.probeAgain(member) }
+      core.tasks.start { await self.probeAgain(member) }
     }
   }
 
@@ -151,11 +151,11 @@ package actor PeerLeases: NodeActor {
       firstBeats = beats
       let silent = leases.filter { $0.witnessedSilence >= PeerLease.silenceLimit }.map { NodeLease($0) }
       if !silent.isEmpty, try await !mappingStoreErrors(await shared.end(silent)).isEmpty {
-        services.logger.warning("a node was declared dead; its lease was ended", metadata: ["node": "\(name)"])
+        core.logger.warning("a node was declared dead; its lease was ended", metadata: ["node": "\(name)"])
         reconciliation.request()
         continue
       }
-      guard ContinuousClock.now < deadline, (try? await services.loop.sleep(for: .milliseconds(250))) != nil else {
+      guard ContinuousClock.now < deadline, (try? await core.loop.sleep(for: .milliseconds(250))) != nil else {
         throw .store(.unavailable("the database has not been steady for long enough to tell that \(name) is silent"))
       }
     }
@@ -172,19 +172,19 @@ package actor PeerLeases: NodeActor {
   /// The lease of a process that has just started, and does not listen yet, is never ended: the store returns only the
   /// leases of processes that have already listened at this address, and they are read before the connection attempt.
   private func endLeaseIfRefused(of member: Member) async -> Bool {
-    guard services.lifecycle.phase == .open, member.name != node.member else { return false }
+    guard core.lifecycle.phase == .open, member.name != node.member else { return false }
     let name = member.nodeName
     do throws(SupervisorError) {
       let leases = try await mappingStoreErrors(await shared.leases(of: name, at: member.profile.address.rawValue))
-      guard !leases.isEmpty, await PortProbe.isRefused(at: member.profile.address.rawValue, on: services.loop) else {
+      guard !leases.isEmpty, await PortProbe.isRefused(at: member.profile.address.rawValue, on: core.loop) else {
         return false
       }
-      try? await services.loop.sleep(for: PortProbe.guardTime)
+      try? await core.loop.sleep(for: PortProbe.guardTime)
       _ = try await mappingStoreErrors(await shared.end(leases))
-      services.logger.notice("a node's process has exited; its lease was ended", metadata: ["node": "\(name)"])
+      core.logger.notice("a node's process has exited; its lease was ended", metadata: ["node": "\(name)"])
       return true
     } catch {
-      services.logger.debug("cannot end a lease, trying again", metadata: ["reason": "\(error)"])
+      core.logger.debug("cannot end a lease, trying again", metadata: ["reason": "\(error)"])
       return false
     }
   }

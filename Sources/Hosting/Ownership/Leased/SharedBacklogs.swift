@@ -3,15 +3,15 @@ import Logging
 
 /// Keeps the queues of this node's runners in step with a shared store, which other nodes write to as well.
 actor SharedBacklogs: NodeActor {
-  nonisolated let services: NodeServices
+  nonisolated let core: NodeCore
   private let shared: any ClusterStore
   /// One task for each job that runs on another node and occupies a slot here; it waits for the job to end.
   private var elsewhere: [JobID: Task<Void, Never>] = [:]
   /// The runners that `reloadPaced` has yet to reload; `nil` while no call of it is at work.
   private var requested: Set<RunnerName>?
 
-  init(_ services: NodeServices, _ shared: any ClusterStore) {
-    self.services = services
+  init(_ core: NodeCore, _ shared: any ClusterStore) {
+    self.core = core
     self.shared = shared
   }
 
@@ -21,13 +21,13 @@ actor SharedBacklogs: NodeActor {
   /// Reloads the jobs of those named runners that this node hosts.
   /// - Parameter names: `nil` for all hosted runners, after an outage of the store.
   func reload(_ names: [RunnerName]?) async {
-    guard !services.lifecycle.isSuspended else { return }
+    guard !core.lifecycle.isSuspended else { return }
     let found = await local.runners(named: names)
     guard !found.isEmpty else { return }
     do throws(SupervisorError) { try await loadJobs(of: found, afterOutage: names == nil) } catch {
       // The store has become unavailable. Newly hosted runners take no jobs until their backlog is loaded.
-      services.loop.taskFailures.noteRetry(to: "read the jobs of runners", "\(error)")
-      services.logger.warning("cannot read the jobs of runners yet", metadata: ["reason": "\(error)"])
+      core.loop.taskFailures.noteRetry(to: "read the jobs of runners", "\(error)")
+      core.logger.warning("cannot read the jobs of runners yet", metadata: ["reason": "\(error)"])
     }
   }
 
@@ -43,14 +43,14 @@ actor SharedBacklogs: NodeActor {
       requested = []
       let start = ContinuousClock.now
       await reload(Array(due))
-      try? await services.loop.sleep(for: min(start.duration(to: .now) * 9, .seconds(1)))
+      try? await core.loop.sleep(for: min(start.duration(to: .now) * 9, .seconds(1)))
     }
   }
 
   /// Reconciles with the store to catch missed notifications: unknown waiting jobs, jobs of lost nodes, runners whose
   /// jobs could not be read, and jobs that no longer run elsewhere.
   func catchUp() async {
-    guard !services.lifecycle.isSuspended, await !local.runners.isEmpty else { return }
+    guard !core.lifecycle.isSuspended, await !local.runners.isEmpty else { return }
     guard let check = try? await shared.check() else { return }
     var names = Set(check.lost)
     var elsewhere: [RunnerName: Set<JobID>] = [:]
@@ -115,7 +115,7 @@ actor SharedBacklogs: NodeActor {
       (waiting, truncated) = try await readWaiting(of: runners.map(\.name), firstPage: found.waiting)
       running = Dictionary(grouping: found.running, by: \.runner)
       let busy = readings.map { (queue: $0.queue, jobs: $0.runners.flatMap { running[$0] ?? [] }) }
-      startedByQueue = try await busy.concurrentMapUntilFailure(atOnce: 64, on: services.loop) {
+      startedByQueue = try await busy.concurrentMapUntilFailure(atOnce: 64, on: core.loop) {
         (entry) async throws(SupervisorError) in try await self.tickets(of: entry.jobs, newTo: entry.queue)
       }
     } catch {
@@ -198,17 +198,17 @@ actor SharedBacklogs: NodeActor {
       }
     } catch {
       // `catchUp` finds them again.
-      services.loop.taskFailures.noteRetry(to: "resume leased jobs", "\(error)")
-      services.logger.warning("cannot resume leased jobs yet", metadata: ["reason": "\(error)"])
+      core.loop.taskFailures.noteRetry(to: "resume leased jobs", "\(error)")
+      core.logger.warning("cannot resume leased jobs yet", metadata: ["reason": "\(error)"])
     }
   }
 
   /// Frees the slot of a job that runs elsewhere when it ends. If the job is requeued instead, this wait goes on; the
   /// next `reload` of its runner then frees the slot.
   private func awaitEnd(of id: JobID, _ runner: RunnerName) {
-    services.logger.info(
+    core.logger.info(
       "a job runs elsewhere, and takes a slot of its runner here", metadata: ["job": "\(id)", "runner": "\(runner)"])
-    elsewhere[id] = Task(executorPreference: services.loop) {
+    elsewhere[id] = Task(executorPreference: core.loop) {
       let isOver: Bool
       do throws(JobStoreError) {
         _ = try await self.shared.finished(id)

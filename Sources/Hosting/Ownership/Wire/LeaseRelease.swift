@@ -42,13 +42,13 @@ extension LeasedOffer: WireValue {
   }
 }
 
-/// A `Release` for a receiver that can resume leases.
-struct LeaseRelease: Sendable {
+/// A `TransferBatch` for a receiver that can resume leases.
+struct TransferOffer: Sendable {
   var leased: [LeasedOffer] = []
-  let waiting: Release
+  let waiting: TransferBatch
 }
 
-extension LeaseRelease: WireValue {
+extension TransferOffer: WireValue {
   func encode(into writer: inout WireWriter) {
     writer.add(leased)
     writer.add(waiting)

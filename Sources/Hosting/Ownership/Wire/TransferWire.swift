@@ -46,7 +46,7 @@ extension GiverActivity: WireValue {
 }
 
 /// The receiver's request for the next batch of jobs.
-struct ReleaseRequest: Hashable, Sendable {
+struct TransferRequest: Hashable, Sendable {
   let runner: RunnerName
   /// The epoch of the receiver's claim.
   let epoch: UInt64
@@ -60,7 +60,7 @@ struct ReleaseRequest: Hashable, Sendable {
   var known: GiverActivity?
 }
 
-extension ReleaseRequest: WireValue {
+extension TransferRequest: WireValue {
   func encode(into writer: inout WireWriter) {
     writer.add(runner)
     writer.add(epoch)
@@ -82,8 +82,8 @@ extension ReleaseRequest: WireValue {
   }
 }
 
-/// The giver's response to a `ReleaseRequest`.
-struct Release: Hashable, Sendable {
+/// The giver's response to a `TransferRequest`.
+struct TransferBatch: Hashable, Sendable {
   /// The first waiting jobs, in order.
   var offers: [OfferedJob]
   let activity: GiverActivity
@@ -93,7 +93,7 @@ struct Release: Hashable, Sendable {
   var pieces: [[AttemptPiece]] = []
 }
 
-extension Release: WireValue {
+extension TransferBatch: WireValue {
   func encode(into writer: inout WireWriter) {
     writer.add(offers)
     writer.add(activity)

@@ -7,7 +7,7 @@ import Testing
 @Suite(.timeLimit(.minutes(5))) struct PeerLeasesTests {
   @Test func `only expired leases are ended, and a node reports only on its own`() async throws {
     try await withRegistry { registry, store in
-      let leases = PeerLeases(registry.router.services, store)
+      let leases = PeerLeases(registry.router.core, store)
       let observed = [9, 10].map { (seconds: Int64) in
         PeerLease(
           session: seconds, node: NodeName(trusted: "m"), beat: 1, length: .seconds(10), silence: .seconds(seconds),

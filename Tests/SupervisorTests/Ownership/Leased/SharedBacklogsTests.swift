@@ -11,7 +11,7 @@ import Testing
 @Suite(.timeLimit(.minutes(5))) struct SharedBacklogsTests {
   @Test func `a missed job is loaded, and one that runs elsewhere holds a slot until it ends`() async throws {
     try await withRegistry { registry, store in
-      let (backlogs, job, missed) = (SharedBacklogs(registry.router.services, store), sampleJob(), JobID(trusted: "k"))
+      let (backlogs, job, missed) = (SharedBacklogs(registry.router.core, store), sampleJob(), JobID(trusted: "k"))
       let settings = RunnerSettings(name: job.runner, queue: QueueName(trusted: "q"))
       let queue = await registry.local.add(settings, isStopped: true, epoch: 1).queue
       _ = try await store.create(JobRecord(job: job, status: .running, createdAt: .now), output: nil)
@@ -28,7 +28,7 @@ import Testing
 
   @Test func `a queue stays unloaded until the limits of a job that runs elsewhere can be read`() async throws {
     try await withRegistry { registry, store in
-      let (backlogs, job) = (SharedBacklogs(registry.router.services, store), sampleJob())
+      let (backlogs, job) = (SharedBacklogs(registry.router.core, store), sampleJob())
       let settings = RunnerSettings(name: job.runner, queue: QueueName(trusted: "q"))
       let queue = await registry.local.add(settings, isStopped: true, epoch: 1, isLoaded: false).queue
       _ = try await store.create(JobRecord(job: job, status: .running, createdAt: .now), output: nil)
@@ -47,7 +47,7 @@ import Testing
 
   @Test func `a thousand retries at once cause few reloads, and none is forgotten`() async throws {
     try await withRegistry { registry, store in
-      let backlogs = SharedBacklogs(registry.router.services, store)
+      let backlogs = SharedBacklogs(registry.router.core, store)
       let names = ["busy", "quiet"].map { RunnerName(trusted: $0) }
       var queues: [JobQueue] = []
       for name in names {
@@ -66,7 +66,7 @@ import Testing
 
   @Test func `of a long backlog a part is loaded, and a reload that brings no news reads no page`() async throws {
     try await withRegistry { registry, store in
-      let backlogs = SharedBacklogs(registry.router.services, store)
+      let backlogs = SharedBacklogs(registry.router.core, store)
       let (long, short) = (RunnerName(trusted: "long"), RunnerName(trusted: "short"))
       var queues: [JobQueue] = []
       for name in [long, short] {

@@ -6,7 +6,7 @@ import Logging
 /// Watches the nodes to which this node has leased jobs: pushes stop requests to them, and ends their leases early when
 /// their process is certainly gone, or their lease on a shared store has ended. Otherwise the leases of a silent node run
 /// their course.
-package actor LeaseHolders {
+package actor ExecutingPeers {
   private nonisolated let loop: EventLoop
   package nonisolated var unownedExecutor: UnownedSerialExecutor { loop.asUnownedSerialExecutor() }
   private let view: ClusterView
@@ -16,7 +16,7 @@ package actor LeaseHolders {
   private let shared: (any SharedJobStore)?
   private var leases: [NodeRun: [LeasedWork]] = [:]
 
-  /// The pause between two looks at a holder's membership, and between two tries to reach it.
+  /// The pause between two looks at a peer's membership, and between two tries to reach it.
   private static var interval: Duration { .milliseconds(100) }
 
   package init(
@@ -31,28 +31,28 @@ package actor LeaseHolders {
     self.logger = logger
   }
 
-  func add(_ work: LeasedWork, of holder: NodeRun) {
-    if leases[holder] == nil { tasks.start { await self.watch(holder) } }
-    leases[holder, default: []].append(work)
+  func add(_ work: LeasedWork, of peer: NodeRun) {
+    if leases[peer] == nil { tasks.start { await self.watch(peer) } }
+    leases[peer, default: []].append(work)
   }
 
-  /// Tells a holder to stop a job.
-  func stop(_ work: LeasedWork, _ lease: WorkLease, at holder: NodeRun) {
+  /// Tells a peer to stop a job.
+  func stop(_ work: LeasedWork, _ lease: WorkLease, at peer: NodeRun) {
     tasks.start { [loop, peers] in
       // The request can overtake the response that grants the lease.
       repeat {
-        let isKnown = try? await peers.ask(holder.node, "job \(lease.job)") { try await $0.call(Calls.stopWork, lease) }
+        let isKnown = try? await peers.ask(peer.node, "job \(lease.job)") { try await $0.call(Calls.stopWork, lease) }
         guard isKnown != true, (try? await loop.sleep(for: Self.interval)) != nil else { return }
       } while await !work.hasEnded
     }
   }
 
-  /// At this node's shutdown: leaves a job to the next owner. If its holder stops too, the job ends anyway, and this node
+  /// At this node's shutdown: leaves a job to the next owner. If its peer stops too, the job ends anyway, and this node
   /// waits for the report.
-  func recall(_ work: LeasedWork, _ lease: WorkLease, from holder: NodeRun, mayRestart: Bool) {
+  func recall(_ work: LeasedWork, _ lease: WorkLease, from peer: NodeRun, mayRestart: Bool) {
     tasks.start {
-      guard await self.isStopping(holder.node) else { return await work.end(.detached) }
-      if mayRestart { await self.stop(work, lease, at: holder) }
+      guard await self.isStopping(peer.node) else { return await work.end(.detached) }
+      if mayRestart { await self.stop(work, lease, at: peer) }
     }
   }
 
@@ -65,54 +65,54 @@ package actor LeaseHolders {
     return answer == true
   }
 
-  private func watch(_ holder: NodeRun) async {
-    defer { leases[holder] = nil }
+  private func watch(_ peer: NodeRun) async {
+    defer { leases[peer] = nil }
     // A restart raises the incarnation, even if it is too quick for the node to be declared failed.
     var verified: UInt64?
     var nextLookup = ContinuousClock.now
     // A dead member may be forgotten while it has jobs.
     var absentee: Member?
     while (try? await loop.sleep(for: Self.interval)) != nil {
-      leases[holder]!.removeAll { $0.assumeIsolated { $0.hasEnded } }
-      if leases[holder]!.isEmpty { return }
-      guard let member = view.ownership.members[holder.node.member] ?? absentee else { continue }
+      leases[peer]!.removeAll { $0.assumeIsolated { $0.hasEnded } }
+      if leases[peer]!.isEmpty { return }
+      guard let member = view.ownership.members[peer.node.member] ?? absentee else { continue }
       absentee = member.isPresent ? nil : member
       if !member.isPresent {
-        if await PortProbe.isRefused(at: holder.address, on: loop) {
-          await expireLeases(of: holder)
+        if await PortProbe.isRefused(at: peer.address, on: loop) {
+          await expireLeases(of: peer)
         } else if nextLookup <= .now {
-          await expireLeasesIfFenced(of: holder)
+          await expireLeasesIfFenced(of: peer)
           nextLookup = .now + .seconds(1)
         }
       } else if member.incarnation.rawValue != verified {
-        let run = try? await peers.ask(holder.node, within: .seconds(1), "its run") {
+        let run = try? await peers.ask(peer.node, within: .seconds(1), "its run") {
           try await $0.call(Calls.currentRun)
         }
         guard let run else { continue }
-        if run == holder {
+        if run == peer {
           verified = member.incarnation.rawValue
-        } else if run.address == holder.address {
-          await expireLeases(of: holder)
-        } else if await PortProbe.isRefused(at: holder.address, on: loop) {
-          await expireLeases(of: holder)
+        } else if run.address == peer.address {
+          await expireLeases(of: peer)
+        } else if await PortProbe.isRefused(at: peer.address, on: loop) {
+          await expireLeases(of: peer)
         }
       }
     }
   }
 
-  private func expireLeases(of holder: NodeRun) async {
+  private func expireLeases(of peer: NodeRun) async {
     guard (try? await loop.sleep(for: PortProbe.guardTime)) != nil else { return }
     logger.notice(
-      "a node's process has exited; the leases of its jobs were ended", metadata: ["node": "\(holder.node)"])
-    for work in leases[holder] ?? [] { await work.end(.expired) }
+      "a node's process has exited; the leases of its jobs were ended", metadata: ["node": "\(peer.node)"])
+    for work in leases[peer] ?? [] { await work.end(.expired) }
   }
 
   /// A node kills its jobs before its node lease ends, and never launches one that it had ordered before then.
-  private func expireLeasesIfFenced(of holder: NodeRun) async {
+  private func expireLeasesIfFenced(of peer: NodeRun) async {
     // List first: the node may regain its lease and take new jobs during the read.
-    let listed = leases[holder] ?? []
-    guard let alive = try? await shared?.leaseholders(), !alive.contains(holder.node) else { return }
-    logger.notice("a node's lease has ended, and with it the leases of its jobs", metadata: ["node": "\(holder.node)"])
+    let listed = leases[peer] ?? []
+    guard let alive = try? await shared?.leaseholders(), !alive.contains(peer.node) else { return }
+    logger.notice("a node's lease has ended, and with it the leases of its jobs", metadata: ["node": "\(peer.node)"])
     for work in listed { await work.end(.expired) }
   }
 }

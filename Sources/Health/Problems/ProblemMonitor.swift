@@ -4,8 +4,8 @@ import Gossip
 import Synchronization
 
 /// Finds this node's problems, and collects those of the cluster.
-package actor ProblemChecks: NodeActor {
-  package nonisolated let services: NodeServices
+package actor ProblemMonitor: NodeActor {
+  package nonisolated let core: NodeCore
   private nonisolated let router: Router
   private nonisolated let hosting: RunnerHosting
   private nonisolated let queues: UnservedQueues
@@ -24,14 +24,14 @@ package actor ProblemChecks: NodeActor {
   private static let runnersPerCheck = 100
 
   package init(
-    _ services: NodeServices, _ router: Router, _ hosting: RunnerHosting, _ queues: UnservedQueues,
+    _ core: NodeCore, _ router: Router, _ hosting: RunnerHosting, _ queues: UnservedQueues,
     _ membership: Membership, _ schedules: ScheduleDirectory, _ worker: ClusterWorker, _ spool: ResultSpool
   ) {
     (self.worker, self.spool) = (worker, spool)
-    stuckJobs = StuckJobs(services)
-    unavailableRunners = UnavailableRunners(services, router)
-    stoppedRunners = StoppedRunners(services)
-    self.services = services
+    stuckJobs = StuckJobs(core)
+    unavailableRunners = UnavailableRunners(core, router)
+    stoppedRunners = StoppedRunners(core)
+    self.core = core
     self.router = router
     self.hosting = hosting
     self.queues = queues
@@ -43,7 +43,7 @@ package actor ProblemChecks: NodeActor {
   package nonisolated var ownProblems: [OpenProblem] { local.problemList.withLock { $0.open } }
 
   /// Collects the problems of all live members.
-  package func problems() async -> (problems: [OpenProblem], unreachable: [NodeName]) {
+  package func ofCluster() async -> (problems: [OpenProblem], unreachable: [NodeName]) {
     let answers = await router.askAll(view.ownership.present, within: .seconds(2)) {
       try await $0.call(Calls.openProblems)
     }
@@ -69,13 +69,13 @@ package actor ProblemChecks: NodeActor {
     let database = await databaseProblems()
     let common = await commonProblems(among: Array(view.ownership.members.values))
     var findings = await others + unservedQueues(announced: subjects[.queueUnserved] ?? []) + common
-    findings += await services.serviceKeeper.problems(announced: subjects)
+    findings += await core.serviceKeeper.problems(announced: subjects)
     findings += database + local.leaseLosses.withLock { $0.problems(at: .now) }
     findings += await local.missingDependencies() + runProblems + schedules.problemsOfRuns
     findings += await stuckJobs.problems() + queues.starvingJobs(among: busyRunners)
     findings += await unavailableRunners.problems(isDatabaseDown: !database.isEmpty)
     findings += await stoppedRunners.problems(announced: subjects[.runnerStopped] ?? [])
-    if !database.isEmpty { services.loop.taskFailures.excuseRecent() }
+    if !database.isEmpty { core.loop.taskFailures.excuseRecent() }
     findings += failingJobs(announced: announced) + failingTasks
     findings += await brokenLinks()
     if let held = await worker.heldResults() { findings.append(held) }
@@ -86,7 +86,7 @@ package actor ProblemChecks: NodeActor {
   /// Reports it if `checkProblems` hangs. Runs until it is cancelled.
   package func watchChecks() async {
     let interval = Duration.seconds(5)
-    await services.loop.repeating(every: interval) {
+    await core.loop.repeating(every: interval) {
       local.problemList.withLock { $0.age(by: interval, of: node, at: .now) }
     }
   }
@@ -98,7 +98,7 @@ package actor ProblemChecks: NodeActor {
   }
 
   private var failingTasks: [Problem] {
-    services.loop.taskFailures.lasting().map { failure in
+    core.loop.taskFailures.lasting().map { failure in
       let cause = "cannot \(failure.purpose): \(failure.reason)"
       let remedy = "correct that cause; the node keeps trying"
       guard failure.isRetention else {
@@ -132,7 +132,7 @@ package actor ProblemChecks: NodeActor {
 
   /// All nodes use one subject, so that an outage is one problem.
   private func databaseProblems() async -> [Problem] {
-    guard let cause = await services.store.outage() else { return [] }
+    guard let cause = await core.store.outage() else { return [] }
     let remedy = "repair the PostgreSQL server or the network to it; nodes reconnect by themselves"
     return [Problem(.databaseUnavailable, subject: "database", cause: cause, remedy: remedy)]
   }
@@ -180,14 +180,14 @@ package actor ProblemChecks: NodeActor {
   }
 
   private var runProblems: [Problem] {
-    let now = services.store.time.now.milliseconds / 1000
+    let now = core.store.time.now.milliseconds / 1000
     return schedules.runNotes.all.filter { view.keepsRunNotes(of: $0.runner) }.compactMap { $0.problem(at: now) }
   }
 
   package func watchDisk(of directory: String) async { await hosting.health.watchDisk(of: directory) }
 
   package func spaceProblems() async -> [Problem] {
-    await services.ownSpace().problems(isShared: local.store.asShared != nil)
+    await core.ownSpace().problems(isShared: local.store.asShared != nil)
   }
 
   /// This node's own faults, and the nodes and workers that fail the jobs of its queues.

@@ -3,14 +3,14 @@ import JobFiles
 
 /// Sends a worker's calls about a lease to the node that holds the job. All but `renew` throw `leaseOver` if the worker
 /// no longer holds it.
-package struct HolderCalls: NodeComponent, LeaseRecipient {
-  package let services: NodeServices
+package struct LeaseCalls: NodeComponent, LeaseRecipient {
+  package let core: NodeCore
   let router: Router
   let routing: any JobRouting
   let files: ClusterFiles
 
-  package init(services: NodeServices, router: Router, routing: any JobRouting, files: ClusterFiles) {
-    (self.services, self.router, self.routing, self.files) = (services, router, routing, files)
+  package init(core: NodeCore, router: Router, routing: any JobRouting, files: ClusterFiles) {
+    (self.core, self.router, self.routing, self.files) = (core, router, routing, files)
   }
 
   func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
