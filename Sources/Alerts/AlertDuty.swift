@@ -6,7 +6,7 @@ import Gossip
 /// The author of a pending record sends its message, and a peer takes over if the author is gone. Members wait in the
 /// order of their names before they write, so the later ones normally find the work done.
 ///
-/// Every node sees an event for itself. But nodes keep their problems only in memory, so a missing report proves little.
+/// Every node sees an event for itself. But a node must find its problems again after a restart, so a missing report proves little.
 /// Each problem therefore has a witness, a node that would know of it, and ends only once that node has kept responding
 /// without it.
 struct AlertDuty {

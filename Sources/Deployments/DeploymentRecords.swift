@@ -45,8 +45,8 @@ package actor DeploymentRecords: NodeActor {
     return new
   }
 
-  /// - Parameter announced: the runners for which webhooks know this problem, perhaps from a former owner.
-  func problems(announced: Set<String>) -> [Problem] {
+  /// - Parameter known: the runners for which this problem is open, perhaps from a former owner.
+  func problems(known: Set<String>) -> [Problem] {
     let unfinished = local.catalog.deployments.all.filter {
       $0.next != nil && view.claim(of: $0.runner)?.ownerName == node
     }
@@ -55,7 +55,7 @@ package actor DeploymentRecords: NodeActor {
       let runner = deployment.runner
       guard let next = deployment.next else { return nil }
       let patience = Duration.seconds(next.release.code?.timeoutSeconds ?? 0)
-      let contact = contacts[runner] ?? (announced.contains(runner.rawValue) ? .now - patience : .now)
+      let contact = contacts[runner] ?? (known.contains(runner.rawValue) ? .now - patience : .now)
       contacts[runner] = contact
       guard contact + patience <= .now else { return nil }
       return Problem(

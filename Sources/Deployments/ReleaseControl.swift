@@ -47,9 +47,9 @@ package actor ReleaseControl: NodeActor {
   /// Begins to prepare code. Call it once the node has joined and has resumed its services.
   package func start() { core.tasks.start { [keeper, worker] in await keeper.run(waking: worker) } }
 
-  /// - Parameter announced: the problems that webhooks know as open.
-  package func problems(announced: [Problem]) async -> [Problem] {
-    await keeper.problems + records.problems(announced: announced.subjectsByKind[.deploymentUnfinished] ?? [])
+  /// - Parameter known: the problems that are open already.
+  package func problems(known: [Problem]) async -> [Problem] {
+    await keeper.problems + records.problems(known: known.subjectsByKind[.deploymentUnfinished] ?? [])
   }
 
   /// Edits a runner's record at its owner, and returns the result. An unreadable record is replaced.

@@ -13,7 +13,6 @@ extension NodeCore {
   package func serveFigures(in calls: inout CallTable) {
     let local = local
     calls.serve(Calls.history) { local.measurements.lastHour }
-    calls.serve(Calls.openProblems) { local.problemList.withLock { $0.open } }
     calls.serve(Calls.diskSpace) { await self.ownSpace() }
   }
 }

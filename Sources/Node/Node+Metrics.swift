@@ -14,7 +14,7 @@ extension Node {
     let http = await server.statistics
     let lag = lag.map { [Metrics.Family("hero_loop_lag_seconds", "How late the event loop ran its timers.", $0.times)] }
     let membership = await cluster?.families(registry) ?? []
-    var leading = membership + [scheduleFamily(registry.schedules), problemFamily(registry.problems.ownProblems)]
+    var leading = membership + [scheduleFamily(registry.schedules), problemFamily(registry.problems.own)]
     leading += await registry.serviceFamilies()
     let storage = await store.families() + registry.survey.space().families
     return await leading + storage + auditFamilies() + outputFamilies() + tlsFamilies(http.handshakes)

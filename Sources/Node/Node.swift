@@ -171,7 +171,7 @@ package actor Node {
       let disk = if case .sqlite(let path) = configuration.store { path } else { configuration.dataDirectory }
       await registry.space.start(at: disk, maximumBytes: configuration.retention.maximumBytes)
       if store.embedded != nil, let slash = disk.lastIndex(of: "/") {
-        await registry.problems.watchDisk(of: String(disk[...slash]))
+        await registry.watchDisk(of: String(disk[...slash]))
       }
       exports = ExportService(configuration, registry, embedded: store.embedded, on: loop, logger: logger)
       await exports?.start()
@@ -282,17 +282,13 @@ package actor Node {
         var upkeep = RecordUpkeep(keeper: records.keeper)
         await upkeep.run(in: registry.view.cluster, on: loop, logger: logger)
       }
-      let watchdog = Task(executorPreference: loop) { await registry.problems.watchChecks() }
       let checking = Task(executorPreference: loop) {
-        await self.loop.repeating(every: .seconds(1)) {
-          await registry.problems.checkProblems(
-            besides: await self.findProblems(store, registry, records)
-              + registry.releases.problems(announced: records.alerts.openProblems),
-            announced: records.alerts.openProblems)
-        }
+        await registry.problems.run(
+          with: [NodeProblems(node: self, store: store, registry: registry, records: records)],
+          savingTo: records.problems, announced: { records.alerts.openProblems })
       }
       await stopWaiters.wait(while: { stopRequests == 0 && failure == nil && !restartsForMove && !restartsInPlace })
-      for task in [renewing, absences, runnerStops, upkeep, watchdog, checking] {
+      for task in [renewing, absences, runnerStops, upkeep, checking] {
         task.cancel()
         await task.value
       }
@@ -341,7 +337,9 @@ package actor Node {
         catalog: records.catalog, schedules: records.schedules, labels: records.labels),
       configured: configuration.runners, preferences: configuration.preferredNodes, system: system)
     await registry.releases.load(records: records.keeper)
-    registry.local.failingJobs.inherit(records.alerts.openProblems, at: .now) { _ in false }
+    registry.local.failingJobs.inherit(records.alerts.openProblems + records.problems.openOfRunners, at: .now) { _ in
+      false
+    }
     do { if let work = handover?.work { try await registry.recover(work) } else { try await registry.recover() } } catch
     {
       throw CommandFailure.failed("cannot recover the jobs of this node: \(error)")

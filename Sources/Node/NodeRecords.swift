@@ -20,6 +20,7 @@ struct NodeRecords {
   let labels = LabelDirectory()
   let alerts = AlertDirectory()
   let joinTokens = RecordCache(.joinToken) { IssuedToken($0) }
+  let problems: ProblemStorage
   let setAside: SetAsideFile
   let unreadable: UnreadableRecords
   private let logger: Logger
@@ -33,6 +34,7 @@ struct NodeRecords {
     self.logger = logger
     setAside = SetAsideFile(configuration, on: loop, logger: logger)
     unreadable = UnreadableRecords(templates: catalog.templates, vault: secrets, logger: logger)
+    let runnerProblems = RecordCache(.runnerProblems) { SavedProblem.list($0.body) }
     do throws(RecordsUnreadable) {
       keeper = try RecordKeeper(
         path: "\(configuration.dataDirectory)/records", author: configuration.nodeName.member,
@@ -51,6 +53,7 @@ struct NodeRecords {
           labels.remember($0)
           alerts.learn($0)
           joinTokens.learn($0)
+          runnerProblems.learn($0)
           unreadable.check($0)
         })
     } catch {
@@ -61,6 +64,10 @@ struct NodeRecords {
           "if you delete it, this node lacks the keys, schedules and settings made at run time until a peer sends them",
         ])
     }
+    // Without the file, or with a damaged one, the problems only start again.
+    let path = "\(configuration.dataDirectory)/problems.json"
+    let own = (try? FileBytes.read(path)).flatMap { SavedProblem.list($0.bytes) }
+    problems = ProblemStorage(keeper, runnerProblems, path: path, own: own ?? [])
     catalog.finishLoading()
     schedules.runNotes.write(to: keeper)
   }

@@ -103,7 +103,9 @@ public actor RunnerRegistry {
     space = SpaceKeeper(core: core)
     let (handlers, webhooks) = (TransferHandlers(on: context.loop), LocalWebhooks(on: context.loop))
     restarts = ClusterRestarts(core)
+    let reported = ReportedProblems()
     var calls = CallTable()
+    reported.serve(in: &calls)
     restarts.serve(in: &calls)
     core.serviceKeeper.serve(in: &calls)
     placement.serve(in: &calls, hosting, faultReports)
@@ -145,8 +147,8 @@ public actor RunnerRegistry {
       local, view: view, peers: peers, routing: routing, lifecycle: context.lifecycle, on: context.loop)
     releases = ReleaseControl(core, router, deployments, code, clusterWorker, submissions, self.jobs)
     problems = ProblemMonitor(
-      core, router, hosting, UnservedQueues(core, jobs.reasons, localLeases), membership, context.schedules,
-      clusterWorker, spool)
+      core, router, reported, membership, context.schedules, jobs.reasons, localLeases, spool,
+      parts: [hosting.health, releases, core.serviceKeeper, clusterWorker])
     workKeeper = WorkKeeper(core, clusterWork, clusterWorker)
   }
 
@@ -197,6 +199,9 @@ public actor RunnerRegistry {
 
   /// Leaves each runner that a move of the store has imported to its importer, for a while. Call it before `join`.
   package func keepImportedOwners(for time: Duration) async { await local.keepImportedOwners(until: .now + time) }
+
+  /// Reports it if this directory, which has the node's own store, refuses writes or hangs.
+  package func watchDisk(of directory: String) async { await hosting.health.watchDisk(of: directory) }
 
   /// Lets the runners of a standalone node take jobs. Call it before the API listens.
   public func open() async { await placement.open(at: nil) }

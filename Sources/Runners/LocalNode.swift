@@ -18,7 +18,6 @@ package actor LocalNode {
   package nonisolated let labels: LabelDirectory
   package nonisolated let runNotes: RunNotes
   package nonisolated let measurements: JobMeasurements
-  package nonisolated let problemList = Mutex(ProblemList())
   package nonisolated let failingJobs: FailingJobs
   package nonisolated let leaseLosses = Mutex(LeaseLosses())
   /// When this node last took runners whose owner had failed.

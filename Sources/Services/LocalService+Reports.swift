@@ -67,14 +67,14 @@ extension LocalService {
   }
 
   /// The delay, if it needs an operator.
-  /// - Parameter isAnnounced: whether it was a problem before this node restarted, and so needs no further patience.
-  func lastingDelay(isAnnounced: Bool) -> String? {
+  /// - Parameter isKnown: whether it was a problem before this node restarted, and so needs no further patience.
+  func lastingDelay(isKnown: Bool) -> String? {
     if let permitDelay { return permitDelay.reason }
     if let hopeless = replicas.values.compactMap(\.resources).first(where: { $0.isWaiting && !$0.couldFit }) {
       return reason(forWaiting: hopeless)
     }
     let time = oldestWait?.waitingTime ?? (replacement?.obstacle?.since ?? deferredSince)?.duration(to: .now) ?? .zero
-    return (isAnnounced || time >= Self.longestWait) && obstructedRevision != service.current.id ? waitingReason : nil
+    return (isKnown || time >= Self.longestWait) && obstructedRevision != service.current.id ? waitingReason : nil
   }
 
   /// Whether a copy has been about to start for a minute.

@@ -99,8 +99,8 @@ extension ServiceKeeper {
       droppedBytes: await logs.droppedBytes(of: logName), tailStart: page.tailStart)
   }
 
-  /// - Parameter announced: the subjects of the problems that webhooks know, perhaps from before this node restarted.
-  package func problems(announced: [Problem.Kind: Set<String>]) async -> [Problem] {
+  /// - Parameter known: the subjects of the problems that are open, perhaps from before this node restarted.
+  package func problems(known: [Problem.Kind: Set<String>]) async -> [Problem] {
     var problems: [Problem] = []
     for service in directory.all where service.shouldRun && service.count > 0 && !local.catalog.isHeld {
       var found: [(kind: Problem.Kind, cause: String, remedy: String)] = []
@@ -111,7 +111,7 @@ extension ServiceKeeper {
       var failing = unhalted.first { $0.isFailing && $0.restarts >= 2 }
       if failing != nil { seenFailing.insert(service.name) }
       if copies.isEmpty { seenFailing.remove(service.name) }
-      if announced[.serviceFailing]?.contains(service.name.rawValue) == true, !seenFailing.contains(service.name) {
+      if known[.serviceFailing]?.contains(service.name.rawValue) == true, !seenFailing.contains(service.name) {
         failing = unhalted.first { $0.mayContinueCrashLoop }
       }
       if let bad = failing {
@@ -144,8 +144,8 @@ extension ServiceKeeper {
         found.append(
           (.serviceFailing, "its check is skipped: \(reason)", "remove the check, or allow the executor shell"))
       }
-      let wasUnplaced = announced[.serviceUnplaced]?.contains(service.name.rawValue) == true
-      let delay = await kept[service.name]?.lastingDelay(isAnnounced: wasUnplaced)
+      let wasUnplaced = known[.serviceUnplaced]?.contains(service.name.rawValue) == true
+      let delay = await kept[service.name]?.lastingDelay(isKnown: wasUnplaced)
       let holders = await kept[service.name]?.holders
       if let cause = sites(of: service).obstacle ?? delay {
         let remedy = holders.map { "stop or wait for \($0), or give the service fewer resources or another node" }

@@ -47,6 +47,7 @@ extension RecordKind {
   package static let runnerTenure = RecordKind(rawValue: 60)
   package static let runNote = RecordKind(rawValue: 64)
   package static let deployment = RecordKind(rawValue: 86)
+  package static let runnerProblems = RecordKind(rawValue: 87)
   package static let runnerDefaults = RecordKind(rawValue: 70)
   package static let runnerDefaultsOwner = RecordKind(rawValue: 71)
 
@@ -83,6 +84,7 @@ extension RecordKind {
     .firingGap: (.store, .standard),
     .scheduleLeftovers: (.store, .standard),
     .problemNotice: (.store, .standard),
+    .runnerProblems: (.store, .standard),
     .runnerRemoval: (.store, .standard),
     .restoreHold: (.store, RecordRule()),
 

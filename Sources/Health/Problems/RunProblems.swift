@@ -1,4 +1,3 @@
-import EventLoop
 import Gossip
 
 extension ClusterView {
@@ -37,31 +36,4 @@ extension RunNote {
     }
   }
 
-}
-
-extension LocalNode {
-  /// A dependency may be submitted after its dependents, so a missing one is no problem at first.
-  private static let missingDependencySeconds = TestDelays.capped(900)
-
-  /// Finds the runners of this node with jobs that have long waited for a job which exists nowhere.
-  func missingDependencies() async -> [Problem] {
-    let waits = await dependencies.waitsForMissingJobs(longerThan: .seconds(Self.missingDependencySeconds))
-    var problems: [Problem] = []
-    for (runner, waits) in Dictionary(grouping: waits, by: \.dependent.runner) {
-      var missing = Dictionary(waits.map { ($0.dependent.id, $0.missing) }, uniquingKeysWith: min)
-        .sorted { $0.key < $1.key }[...]
-      // A failover may have lost the waiting job too, which then could not even be stopped.
-      while let id = missing.first?.key, await runners[runner]?.queue.withdrawIfLost(id) == true {
-        missing.removeFirst()
-      }
-      guard let first = missing.popFirst() else { continue }
-      problems.append(
-        Problem(
-          .dependencyMissing, subject: runner.rawValue, runner: runner,
-          cause: "job \"\(first.key)\" waits for job \"\(first.value)\", which does not exist"
-            + (missing.isEmpty ? "" : "; \(missing.count) more of the runner's jobs wait for missing jobs"),
-          remedy: "submit the missing job, or stop the waiting one"))
-    }
-    return problems
-  }
 }

@@ -1,8 +1,33 @@
 import ExactText
 
+/// Finds the schedules that cannot fire, and the runs that fail, take too long or are lost.
+struct ScheduleProblems: NodeComponent, ProblemDetector {
+  let core: NodeCore
+  let schedules: ScheduleDirectory
+
+  func problems(in check: ProblemCheck) -> [Problem] { failingSchedules + runProblems + schedules.problemsOfRuns }
+
+  var failingSchedules: [Problem] {
+    schedules.problems.map { name, cause in
+      let runner = schedules[name]?.schedule.job.runner
+      let lacksOwner = runner.flatMap(view.claim).map { !view.isPresent($0.owner) } ?? false
+      return Problem(
+        .scheduleFailing, subject: name.rawValue, runner: runner, cause: cause,
+        remedy: lacksOwner
+          ? "start a node that may own its runner, or wait for a peer to take over"
+          : "correct the schedule or its runner, or pause the schedule")
+    }
+  }
+
+  private var runProblems: [Problem] {
+    let now = core.store.time.now.milliseconds / 1000
+    return schedules.runNotes.all.filter { view.keepsRunNotes(of: $0.runner) }.compactMap { $0.problem(at: now) }
+  }
+}
+
 extension ScheduleDirectory {
   /// The schedules whose runs keep failing, take too long or hold up later ones.
-  var problemsOfRuns: [Problem] {
+  fileprivate var problemsOfRuns: [Problem] {
     let failing = streaks.all.keys.compactMap { key -> Problem? in
       let name = ScheduleName(trusted: key.rawValue)
       guard let time = lastingFailure(of: name)?.times.last else { return nil }

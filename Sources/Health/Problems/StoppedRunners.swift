@@ -1,14 +1,13 @@
 import EventLoop
 import Gossip
 
-/// Finds the stopped runners that hold back work. That is deliberate at first, and probably forgotten after an hour.
-package actor StoppedRunners: NodeActor {
+/// Finds the stopped runners that hold back work.
+package actor StoppedRunners: NodeActor, ProblemDetector {
   package nonisolated let core: NodeCore
-  /// This node's runners that hold back work, and when each becomes a problem.
-  private var due: [RunnerName: ContinuousClock.Instant] = [:]
+  /// This node's runners that hold back work.
+  private var holding: [RunnerName] = []
   private var nextSearch = ContinuousClock.now
 
-  private static var patience: Duration { .seconds(TestDelays.capped(60)) * 60 }
   private static var searchInterval: Duration { .seconds(5) }
 
   init(_ core: NodeCore) { self.core = core }
@@ -39,21 +38,16 @@ package actor StoppedRunners: NodeActor {
     }
   }
 
-  /// - Parameter announced: the runners that webhooks know as a problem, perhaps from before this node owned them.
-  func problems(announced: Set<String>) async -> [Problem] {
-    var candidates = Array(due.keys)
+  package func problems(in check: ProblemCheck) async -> [Problem] {
+    var candidates = holding
     if nextSearch <= .now { (candidates, nextSearch) = (names, .now + Self.searchInterval) }
     var (own, waiting) = ([RunnerName](), Set<RunnerName>())
     for runner in await local.runners(named: candidates) where await runner.state != .running {
       own.append(runner.name)
       if await runner.queue.countInMemory != 0 { waiting.insert(runner.name) }
     }
-    let earlier = exchange(&due, with: [:])
-    return findings(about: own, withQueuedJobs: waiting).filter { problem in
-      let name = RunnerName(trusted: problem.subject)
-      let time = earlier[name] ?? .now + (announced.contains(problem.subject) ? .zero : Self.patience)
-      due[name] = time
-      return time <= .now
-    }
+    let found = findings(about: own, withQueuedJobs: waiting)
+    holding = found.compactMap(\.runner)
+    return found
   }
 }

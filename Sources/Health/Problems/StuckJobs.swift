@@ -2,7 +2,7 @@ import EventLoop
 
 /// Finds the jobs that are still running well after their timeout and lease, among those that this node holds and, with
 /// a shared store, those of its runners that another node should hold.
-actor StuckJobs: NodeActor {
+actor StuckJobs: NodeActor, ProblemDetector {
   nonisolated let core: NodeCore
   private var watches: [JobID: Watch] = [:]
   private var nextSearch = ContinuousClock.now
@@ -22,7 +22,7 @@ actor StuckJobs: NodeActor {
 
   init(_ core: NodeCore) { self.core = core }
 
-  func problems() async -> [Problem] {
+  func problems(in check: ProblemCheck) async -> [Problem] {
     if nextSearch <= .now, await core.store.unavailability() == nil {
       nextSearch = .now + Self.interval
       await search()

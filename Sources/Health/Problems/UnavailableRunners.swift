@@ -3,7 +3,7 @@ import Gossip
 import Synchronization
 
 /// Probes the owners of the runners whose calls have failed on this node, and reports those that stay out of reach.
-actor UnavailableRunners: NodeActor {
+actor UnavailableRunners: NodeActor, ProblemDetector {
   nonisolated let core: NodeCore
   private nonisolated let router: Router
   private var isProbing = false
@@ -12,9 +12,8 @@ actor UnavailableRunners: NodeActor {
 
   init(_ core: NodeCore, _ router: Router) { (self.core, self.router) = (core, router) }
 
-  /// - Parameter isDatabaseDown: whether `database_unavailable` explains all failures.
-  func problems(isDatabaseDown: Bool) -> [Problem] {
-    let isExcused = isDatabaseDown || core.lifecycle.isPausedForMove
+  func problems(in check: ProblemCheck) -> [Problem] {
+    let isExcused = check.outage != nil || core.lifecycle.isPausedForMove
     let (suspects, lasting) = router.failures.withLock { failures in
       for name in failures.runners where isExcused || expectedOwner(of: name) == nil { failures.forget(name) }
       return (failures.runners, failures.lasting)

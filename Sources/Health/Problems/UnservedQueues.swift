@@ -1,17 +1,42 @@
 import EventLoop
 
 /// Finds the queues of this node whose ready jobs cannot start.
-package actor UnservedQueues: NodeActor {
-  package nonisolated let core: NodeCore
+actor UnservedQueues: NodeActor, ProblemDetector {
+  nonisolated let core: NodeCore
   private let reasons: WaitReasons
   private let leases: LocalLeases
+  private nonisolated let router: Router
+  /// The runners that had ready jobs at the latest search.
+  private var busyRunners: [RunnerName] = []
+  private var checksUntilSearch = 0
 
-  package init(_ core: NodeCore, _ reasons: WaitReasons, _ leases: LocalLeases) {
-    (self.core, self.reasons, self.leases) = (core, reasons, leases)
+  /// A node with more runners searches them less often, so that idle ones add no CPU time.
+  private static let runnersPerCheck = 100
+
+  init(_ core: NodeCore, _ router: Router, _ reasons: WaitReasons, _ leases: LocalLeases) {
+    (self.core, self.router, self.reasons, self.leases) = (core, router, reasons, leases)
+  }
+
+  func problems(in check: ProblemCheck) async -> [Problem] {
+    checksUntilSearch -= 1
+    if checksUntilSearch < 0 {
+      let (names, total) = await runnersWithReadyJobs()
+      (busyRunners, checksUntilSearch) = (names, total / Self.runnersPerCheck)
+    }
+    return await unservedQueues(among: busyRunners, known: check.subjects(of: .queueUnserved))
+      + starvingJobs(among: busyRunners)
+  }
+
+  /// A leased job stays on its node when its runner moves, and a busy worker calls the new owner only afterwards.
+  private func servedElsewhere(among runners: [RunnerName]) async -> Set<RunnerName> {
+    let answers = await router.askAll(view.ownership.peers, within: .seconds(1)) {
+      try await $0.call(Calls.workers, runners)
+    }
+    return Set(answers.values.joined().filter { $0.isConnected || !$0.running.isEmpty }.map(\.id.runner))
   }
 
   /// Returns the runners of this node whose queue has ready jobs, and the number of all its runners.
-  func runnersWithReadyJobs() async -> (names: [RunnerName], total: Int) {
+  private func runnersWithReadyJobs() async -> (names: [RunnerName], total: Int) {
     let all = await local.runners.values
     return (all.filter { $0.queue.assumeIsolated { !$0.waitingNeeds.isEmpty } }.map(\.name), all.count)
   }
@@ -19,9 +44,8 @@ package actor UnservedQueues: NodeActor {
   /// Finds those of these runners whose queue has ready jobs that nothing can execute, however long they wait.
   /// A pause or a stop is deliberate, and so is no problem.
   /// - Parameter known: the runners for which this problem is open already.
-  /// - Parameter servedElsewhere: returns the runners whose workers are still with a former owner.
-  func unservedQueues(
-    among names: [RunnerName], known: Set<String>, servedElsewhere: @Sendable () async -> Set<RunnerName>
+  private func unservedQueues(
+    among names: [RunnerName], known: Set<String>
   ) async -> [Problem] {
     // A worker's long poll may still hang at the former owner.
     let awaitsWorkers = local.lastAdoption.withLock { $0 }.map { $0.duration(to: .now) < Self.workerPatience } ?? false
@@ -45,7 +69,7 @@ package actor UnservedQueues: NodeActor {
         for runner in active {
           if !known.contains(runner.name.rawValue), await reasons.missingWorker(for: needs, runner) != nil {
             if await awaitsWorkers ? true : isBetweenCopies(runner) { break }
-            if elsewhere == nil { elsewhere = await servedElsewhere() }
+            if elsewhere == nil { elsewhere = await servedElsewhere(among: names) }
             if elsewhere?.contains(runner.name) == true { break }
           }
           guard let (reason, remedy) = await reasons.obstacle(to: needs, at: runner) else { break }
@@ -83,7 +107,7 @@ package actor UnservedQueues: NodeActor {
 
   /// Finds the jobs of these runners for which nodes have long been kept partly idle in vain. A queue that is merely
   /// behind is no problem.
-  func starvingJobs(among names: [RunnerName]) async -> [Problem] {
+  private func starvingJobs(among names: [RunnerName]) async -> [Problem] {
     var problems: [Problem] = []
     for name in names {
       guard let runner = await local.runners[name], case let reservations = await runner.queue.reservations,

@@ -6,6 +6,8 @@ package struct SpaceKeeper: NodeComponent {
 
   package init(core: NodeCore) { self.core = core }
 
+  package func problems() async -> [Problem] { await core.ownSpace().problems(isShared: core.store.asShared != nil) }
+
   /// Measures the file system of `path`, and keeps the store's live data within `maximumBytes`, until the node stops.
   /// It also makes the retention of an embedded store spare what the peers need.
   package func start(at path: String, maximumBytes: Int?) async {

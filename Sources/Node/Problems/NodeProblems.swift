@@ -6,14 +6,21 @@ import Supervisor
 import SupervisorAPI
 import Webhooks
 
+/// Finds what is wrong with the parts of a node that lie above the registry.
+struct NodeProblems: ProblemDetector {
+  let node: Node
+  let store: NodeStore
+  let registry: RunnerRegistry
+  let records: NodeRecords
+
+  func problems(in check: ProblemCheck) async -> [Problem] { await node.findProblems(store, registry, records) }
+}
+
 extension Node {
-  /// Returns what is wrong with this node's parts. It is called every second, so it must not wait for I/O.
-  func findProblems(_ store: NodeStore, _ registry: RunnerRegistry, _ records: NodeRecords) async -> [Problem] {
-    var problems: [Problem] = []
-
-    problems += await registry.problems.healthProblems
-    problems += await expiringCertificates()
-
+  fileprivate func findProblems(_ store: NodeStore, _ registry: RunnerRegistry, _ records: NodeRecords) async
+    -> [Problem]
+  {
+    var problems = await expiringCertificates()
     if !registry.catalog.isHeld { problems += await failingWebhooks() }
     problems += await spaceProblems(registry)
     problems += await store.connectionProblems() + store.lostCommits()
@@ -56,7 +63,7 @@ extension Node {
 
   /// A Landlock rule keeps its file's blocks until the confined process ends, even after the file is deleted.
   private func spaceProblems(_ registry: RunnerRegistry) async -> [Problem] {
-    let found = await registry.problems.spaceProblems()
+    let found = await registry.space.problems()
     guard !found.isEmpty, let services = await registry.services.confinedServices() else { return found }
     let names = services.map(\.rawValue).joined(separator: ", ")
     let hint =

@@ -28,13 +28,12 @@ package final class FailingJobs: Sendable {
     }
   }
 
-  /// Adopts the problems that webhooks know as open, in case this node runs their jobs next.
+  /// Adopts the problems that are open elsewhere or were open before a restart, in case this node runs their jobs next.
   /// - Parameter isCounted: whether this node already sees the outcomes of a runner's jobs.
-  package func inherit(_ announced: [Problem], at now: ContinuousClock.Instant, except isCounted: (RunnerName) -> Bool)
-  {
+  package func inherit(_ known: [Problem], at now: ContinuousClock.Instant, except isCounted: (RunnerName) -> Bool) {
     runners.withLock { runners in
       for name in runners.keys where !isCounted(name) { runners[name] = nil }
-      for problem in announced where problem.kind == .jobsFailing {
+      for problem in known where problem.kind == .jobsFailing {
         guard let name = problem.runner, !isCounted(name) else { continue }
         let streak = JobStreak(continuing: problem, at: now)
         if problem.subject.isExactly(name.rawValue) {

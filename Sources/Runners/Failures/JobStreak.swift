@@ -17,12 +17,12 @@ struct JobStreak {
   private var latest: [Failure] = []
   private let start: ContinuousClock.Instant
   private(set) var failedAt: ContinuousClock.Instant
-  /// What an earlier owner or process has announced, which stands until this one has seen enough failures.
+  /// What an earlier owner or process has reported, which stands until this one has seen enough failures.
   private let inherited: Problem?
   var isOpen: Bool
 
-  init(continuing announced: Problem? = nil, at now: ContinuousClock.Instant) {
-    (start, failedAt, inherited, isOpen) = (now, now, announced, announced != nil)
+  init(continuing known: Problem? = nil, at now: ContinuousClock.Instant) {
+    (start, failedAt, inherited, isOpen) = (now, now, known, known != nil)
   }
 
   mutating func add(_ failure: Failure, at now: ContinuousClock.Instant) {

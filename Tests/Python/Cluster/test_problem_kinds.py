@@ -11,7 +11,7 @@ from harness import Cluster
 from live_nodes import KEY, ROOT, wait_for
 
 inbox = test_alerts.inbox
-KINDS = re.findall(r'= Kind\(rawValue: "(\w+)"\)', (ROOT / "Sources/Runners/Problem.swift").read_text())
+KINDS = re.findall(r'= Kind\(rawValue: "(\w+)"\)', (ROOT / "Sources/Runners/Problems/ProblemKind.swift").read_text())
 # A webhook gets these as events of their own, which only a real fault causes.
 EVENTS = {"node.failed": "node_down", "schedule.failing": "schedule_failing"}
 # These kinds have rules on other metrics.

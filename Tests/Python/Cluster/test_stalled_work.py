@@ -68,6 +68,33 @@ def test_failing_jobs_are_reported_through_a_restart_and_a_failover(sandbox, sto
     assert reporters() == []
 
 
+def test_a_problem_keeps_its_start_without_a_webhook(sandbox, store):
+    cluster = Cluster(sandbox, store, 2, variables=SHORTEST_DELAYS | {"HERO_TEST_PROBLEMS": "disk_low"})
+    n1, n2 = cluster.nodes
+    cluster.runner("r", n2)
+    submit(n1, *[job(f"j{n}", "r", "exit 1") for n in range(12)])
+
+    def starts(kind, reporter):
+        return [each["since"] for each in problems(n1, kind) if reporter in each["reported_by"]]
+
+    def saved():
+        return all((node.data / "problems.json").exists() for node in cluster.nodes)
+
+    failing = wait_for("the runner's problem", lambda: starts("jobs_failing", "n2"))
+    wait_for("the nodes' own problems on disk", saved)
+    low = starts("disk_low", "n2")
+    wait_for("the runner's record at the peer", lambda: b"jobs_failing" in (n1.data / "records").read_bytes())
+    n1.cli("cluster", "restart", "n2")
+    assert wait_for("the restarted owner's report", lambda: starts("jobs_failing", "n2")) == failing
+    cluster.kill(n2)
+    assert wait_for("the new owner's report", lambda: starts("jobs_failing", "n1")) == failing
+    cluster.start(n2)
+    n2.cli("cluster", "restart", "n1")
+    assert wait_for("the restarted node's report", lambda: starts("disk_low", "n1")) == low
+    submit(n1, job("good", "r", "true"))
+    wait_for("the recovery", lambda: not problems(n1, "jobs_failing"))
+
+
 def test_a_failing_task_is_named_although_others_succeed(sandbox, store):
     cluster = Cluster(sandbox, store, 1, variables=SHORTEST_DELAYS)
     [node] = cluster.nodes
