@@ -9,14 +9,14 @@ import Testing
 
 /// A release must read the handovers that earlier ones have recorded. Never change a recording.
 @Suite struct HandoverTests {
-  private func recording(_ version: Int) throws -> [UInt8] {
+  private func recording(_ name: String) throws -> [UInt8] {
     let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path
-    let digits = Array(try String(contentsOfFile: "\(folder)/../../OldData/handover-\(version).txt", encoding: .utf8))
+    let digits = Array(try String(contentsOfFile: "\(folder)/../../OldData/handover-\(name).txt", encoding: .utf8))
     return stride(from: 1, to: digits.count, by: 2).compactMap { UInt8(String(digits[$0 - 1...$0]), radix: 16) }
   }
 
-  @Test func `version 1 is read`() throws {
-    let handover = try Handover(wireBytes: recording(1))
+  @Test(arguments: ["1", "1-0.6.0"]) func `version 1 is read`(name: String) throws {
+    let handover = try Handover(wireBytes: recording(name))
     #expect(handover.session != nil && handover.listeners.count == 3)
     let own = try #require(handover.work.attempts.first)
     #expect(own.job.id.rawValue == "own" && own.number == 1 && own.root != nil)
@@ -31,8 +31,18 @@ import Testing
     #expect(replica.copy.start?.stdout.bytes == Array("half".utf8))
   }
 
+  @Test func `the releases and wait_for of jobs and services are read`() throws {
+    let work = try Handover(wireBytes: recording("1-0.6.0")).work
+    #expect(work.attempts.first?.job.options?.waitFor == .all)
+    let leased = try #require(work.peerJobs.first).attempt
+    #expect(leased.number == 1 && leased.job.codeTree == "7ed570f9b8a5977788ad428918c0b648")
+    let replica = try #require(work.replicas.first)
+    #expect(replica.service.current.program.release?.id == "bf8b28587904")
+    #expect(replica.copy.start?.job.codeTree == "4b82f41a09e45ee1db06748d1f2ad681")
+  }
+
   @Test func `an unknown version is refused`() throws {
-    var bytes = try recording(1)
+    var bytes = try recording("1")
     bytes[7] = 99
     #expect(throws: (any Error).self) { try Handover(wireBytes: bytes) }
   }

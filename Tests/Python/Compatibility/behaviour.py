@@ -224,12 +224,38 @@ service delete flags
 key show noted
 webhook show idle
 profile show other
+apply -f code.yaml --dry-run
+apply -f code.yaml
+runner set coded --env A=c --env B=d
+runner set coded --unset env.A
+runner show coded
+runner rollback coded
+runner rollback short
+run --runner coded --id coded --patience 1s 'cat tool; echo $A'
+job show coded
+export --name coded
+apply -f broken.yaml
+apply -f adopting.yaml --adopt coded --undo-on-failure
+apply -f nothing.yaml --disown
+run --runner short --id waits --wait-for all '(sleep 0.3; echo late) &'
+job show waits
+job show array.1
+job delete array.2
+job wait array --must-exist
+job list --ended-since 1h --runner coded
+job run --pipeline ordered.yaml --id ordered
+service logs clock --all
+service logs clock --since 1h --until 2090-01-01T00:00:00Z
+cluster rebalance --services --dry-run
+rpc node.status '{"node": "n2", "services": true}'
 """
 # These come after the metrics, because a restart resets a node's counters.
 LAST_COMMANDS = """
 service delete clock
 runner remove bounded --yes
 runner delete short --yes
+cluster drain n2 --wait --wait-services
+cluster drain n2 --undo
 cluster restart n2
 cluster restart missing
 rpc node.status '{"node": "n2"}'
@@ -258,6 +284,23 @@ schedules:
 services:
   flags: {runner: short, command: [sleep, 600], healthy_after: 1s, env: {A: b}}
 """
+CODE = """
+name: coded
+runners:
+  coded: {env: {A: b}, code: {from: tree, prepare: "%s", before_update: "true"}}
+schedules:
+  coded: {cron: 0 3 29 2 *, runner: coded, command: "true"}
+"""
+FILES = {
+    "site.yaml": SITE,
+    "rules.yaml": RULES,
+    "flags.yaml": FLAGS,
+    "code.yaml": CODE % "true",
+    "broken.yaml": CODE % "false",
+    "adopting.yaml": "{name: adopting, schedules: {coded: {cron: 0 3 29 2 *, runner: coded, command: date}}}",
+    "nothing.yaml": "name: adopting",
+    "ordered.yaml": "{runner: short, sequential: true, steps: {b: {command: 'false'}, a: {command: 'true'}}}",
+}
 ERRORS = {
     "unknown method": ("no.such.method", {}),
     "invalid parameter": ("jobs.query", {"limit": 0}),
@@ -278,9 +321,12 @@ ERRORS = {
     "job above max_resources": ("jobs.create", {"job": job("other", "bounded", resources={"cpus": 2})}),
     "strict without a shell": ("jobs.create", {"job": job("other", "bounded", executor="python", strict=True)}),
     "rollback of an unknown service": ("service.rollback", {"name": "missing"}),
+    "rollback without a release": ("runner.rollback", {"name": "short"}),
+    "replaced deployment": ("runner.deploy", {"name": "coded", "token": "other"}),
 }
 ENDED = ["failed", "killed", "slow", "dependent", "expired", "stopped", "no-secret", "no-artifact"]
 ENDED += ["no-directory", "strict", "forced", "rules.check", "rules.skipped", "rules.teardown", "words", "twice"]
+ENDED += ["coded", "waits", "ordered.a"]
 WEBHOOK_SECRET = "whsec_c2VjcmV0LWZvci10ZXN0cy1vbmx5LTI0"
 
 
@@ -342,9 +388,8 @@ def collect(binary):
         node, peer = members(sandbox, binary)
         yield from commands(node, CERTIFICATE_COMMANDS)
         attachments.write_inputs(sandbox.path)
-        (sandbox.path / "site.yaml").write_text(SITE)
-        (sandbox.path / "rules.yaml").write_text(RULES)
-        (sandbox.path / "flags.yaml").write_text(FLAGS)
+        for name, text in FILES.items():
+            (sandbox.path / name).write_text(text)
         for member in (node, peer):
             member.variables |= {"HERO_SECRETS_KEYS": attachments.SECRETS_KEY, "XDG_CONFIG_HOME": str(sandbox.path)}
         node.variables["RECEIVER"] = Receiver(sandbox).url

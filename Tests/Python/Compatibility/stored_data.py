@@ -8,7 +8,7 @@ import subprocess
 
 from live_nodes import ENVIRONMENT, Node, Sandbox, job, postgres_program, wait_for
 
-from . import archives, attachments, catalog, controls, orders
+from . import archives, attachments, catalog, controls, deployments, meanings, orders, spool
 from .behaviour import WEBHOOK_SECRET, metrics
 from .facts import shape, values
 from .receiver import Receiver
@@ -101,7 +101,9 @@ def fill(node):
     keys = {name: node.call("key.create", name=name, **limits)["key"] for name in ("valid", "revoked")}
     node.call("key.revoke", name="revoked")
     issued = {"keys": keys, "lease": lease, "cursor": cursor}
-    return issued | catalog.fill(node) | controls.fill(node) | orders.fill(node)
+    issued |= catalog.fill(node) | controls.fill(node) | orders.fill(node) | deployments.fill(node)
+    meanings.fill(node)
+    return issued
 
 
 def record(binary, fixtures, kind):
@@ -112,9 +114,9 @@ def record(binary, fixtures, kind):
         node.start().stop()
         issued = fill(node.start())
         wait_for("a failed webhook delivery", receiver.messages)
+        gate = spool.fill(node)
         orders.begin_stops(node)
-        node.process.kill()
-        node.process.wait()
+        spool.kill_with_result(node, url, gate)
         (sandbox.path / "issued.json").write_text(json.dumps(issued))
         if url:
             orders.write_as_peer(url)
@@ -144,6 +146,10 @@ def has_controls(fixtures):
 
 def has_orders(fixtures):
     return has_controls(fixtures) and fixtures.name != "cd1a2cfd"
+
+
+def has_deployments(fixtures):
+    return has_orders(fixtures) and fixtures.name != "d31e702b"
 
 
 def output(node, name, attempt):
@@ -211,7 +217,7 @@ def reopened(binary, fixtures, store):
         yield from jobs(node.start(), has_history=True)
         events = node.call("events.list", after=issued["cursor"], limit=1000)["events"]
         # These jobs may have continued since the node started.
-        continuing = ["interrupted", "backing-off", *orders.RUNNING]
+        continuing = ["interrupted", "backing-off", *orders.RUNNING, spool.JOB]
         yield from values("events", [event for event in events if event["job"] not in continuing])
         yield from definitions(node)
         for name, key in issued["keys"].items():
@@ -230,6 +236,10 @@ def reopened(binary, fixtures, store):
             yield from controls.collect(node, issued, is_import=False)
         if has_orders(fixtures):
             yield from orders.collect(node, issued, is_import=False)
+        if has_deployments(fixtures):
+            yield from spool.collect(node)
+            yield from deployments.collect(node, issued)
+            yield from meanings.collect(node)
         yield from shape("cluster.status", node.call("cluster.status"))
         yield from (fact for fact in metrics(node.http("GET", "/metrics")[1]) if " is a " in fact)
 
@@ -259,3 +269,6 @@ def imported(binary, fixtures, store):
             yield from controls.collect(node, issued, is_import=True)
         if has_orders(fixtures):
             yield from orders.collect(node, issued, is_import=True)
+        if has_deployments(fixtures):
+            yield from deployments.collect(node, issued)
+            yield from meanings.collect(node)
