@@ -47,13 +47,13 @@ def python(source):
     return subprocess.check_output(command, env=os.environ | variables, cwd=HERE.parent, text=True).splitlines()
 
 
-# These take the source tree. They read no fixture, so one description of the build serves all releases.
+# These take the source tree.
 INTERFACES = {
     "api": lambda _: behaviour.api(BINARY),
     "flags": lambda _: flags(),
     "behaviour": lambda _: behaviour.collect(BINARY),
     "python": python,
-    "swift": lambda source: swift_names.collect(BUILD, source),
+    "swift": lambda _: swift_names.collect(BUILD),
 }
 # These take the directory of a release's fixtures, and `Stores`.
 DATA = {

@@ -5,6 +5,8 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 RELEASES = sorted((HERE / "releases").iterdir())
+# Only this release's interfaces are promised.
+LAST_RELEASE = HERE / "releases/1da13b44"
 
 
 def lines(path):

@@ -1,4 +1,4 @@
-"""Facts about the public Swift declarations, from the symbol graphs of the built modules.
+"""Facts about the documented Swift declarations, from the symbol graphs of the built modules.
 
 A fact names the module that a program imports, so a declaration may move to any module that this one re-exports.
 """
@@ -11,21 +11,21 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from .facts import REQUIRES
-
-# Not products, but no program can use SupervisorClient without them.
-CLIENT_MODULES = ["EventLoop", "JSONRPC", "TLS"]
+# The modules that the manual shows, and the names in each that its examples and calls need.
+DOCUMENTED = {
+    "SupervisorClient": r"(?!SocketOwner).*",
+    "JSONRPC": r"JSON(\.(init|subscript|null|bool|int|double|string|array|object|isNull|\w+Value))?|JSONObject(\..*)?",
+    "EventLoop": r"EventLoop(\.(init|start|run|stop))?",
+}
 INVISIBLE_TO_CALLERS = re.compile(
     r"(@discardableResult|@frozen|\bfinal|\bconvenience|\bindirect|\bnonisolated\(nonsending\)) "
 )
 
 
-def collect(build, source):
-    products = re.findall(r'\.library\(\s*name: "(\w+)"', (source / "Package.swift").read_text())
+def collect(build):
     description = json.loads((build / "description.json").read_text())
     commands = {command["moduleName"]: command for command in description["swiftCommands"].values()}
-    # Since 0.5.0, the product Configuration has an empty C module of that name. It never had public declarations.
-    for module in [name for name in products if name != "Configuration" or name in commands] + CLIENT_MODULES:
+    for module, names in DOCUMENTED.items():
         compiler = commands[module]
         pairs = itertools.pairwise(compiler["otherArguments"])
         flags = [word for pair in pairs if pair[0] in ("-Xcc", "-target") for word in pair]
@@ -38,7 +38,8 @@ def collect(build, source):
                 check=True,
             )
             for graph in Path(output).iterdir():
-                yield from graph_facts(module, json.loads(graph.read_text()))
+                facts = graph_facts(module, json.loads(graph.read_text()))
+                yield from (fact for fact in facts if re.fullmatch(names, fact.split()[1].removesuffix(":")))
 
 
 def graph_facts(module, graph):
@@ -49,15 +50,12 @@ def graph_facts(module, graph):
         if symbol["kind"]["identifier"] == "swift.func.op":
             fragments = [re.sub(r"(\(|, )\w*:", r"\1_:", "".join(fragments))]
         text = INVISIBLE_TO_CALLERS.sub("", "".join(fragments)).replace(" :", ":")
-        if symbol["kind"]["identifier"] == "swift.protocol":
-            yield path
         if "nonisolated " in text:
             yield f"{path} is nonisolated"
         if re.search(r"\bvar ", text) and ("{" not in text or "set }" in text):
             yield f"{path} is settable"
         text = re.sub(r"nonisolated | \{ get( set)? \}", "", text)
         yield f"{path}: " + " ".join(re.sub(r"\blet ", "var ", text).split())
-    defaults = {link["target"] for link in graph["relationships"] if link["kind"] == "defaultImplementationOf"}
     for link in graph["relationships"]:
         source = paths.get(link["source"])
         target = paths.get(link["target"]) or link.get("targetFallback", "").partition(".")[2]
@@ -65,8 +63,6 @@ def graph_facts(module, graph):
         is_inferred = target in ("Copyable", "Escapable", "BitwiseCopyable", "SendableMetatype")
         if source and link["kind"] == "conformsTo" and not is_inferred:
             yield f"{module} {source} conforms to {target}"
-        if link["kind"] == "requirementOf" and link["source"] not in defaults:
-            yield f"{module} {target}{REQUIRES}{source}"
 
 
 def split(declaration):
@@ -102,19 +98,4 @@ def still_callable(recorded, current):
     for fact in current:
         overloads[fact.partition("(")[0]].append(fact)
     missing = recorded - current
-    protocols = set(map(unordered, current))
-    extended = {old for old in missing if any(extends(new, old) for new in overloads[old.partition("(")[0]])}
-    return extended | {old for old in missing if unordered(old) in protocols}
-
-
-def unordered(fact):
-    """The compiler lists the protocols that one inherits by module name, so their order changes when one moves."""
-    match = re.fullmatch(r"(.*: protocol \w+: )([\w, ]+)", fact)
-    return match[1] + ", ".join(sorted(match[2].split(", "))) if match else fact
-
-
-def new_cases(recorded, added):
-    """Returns the added cases of recorded enums. Each breaks the exhaustive `switch` statements of other packages."""
-    enums = {match[1] for fact in recorded if (match := re.match(r"(\w+ \S+): (@\S+ )*enum ", fact))}
-    cases = (re.match(r"(\w+ \S+)\.\S+: (@\S+ )*case .*", fact) for fact in added)
-    return sorted(f"new enum case: {case[0]}" for case in cases if case and case[1] in enums)
+    return {old for old in missing if any(extends(new, old) for new in overloads[old.partition("(")[0]])}

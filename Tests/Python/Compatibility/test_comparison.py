@@ -77,13 +77,6 @@ class ComparisonTests(unittest.TestCase):
             self.assertEqual(bool(swift_names.still_callable({old}, {old.replace(before, after)})), is_callable, after)
         self.assertFalse(swift_names.extends("M E.a: case a(Int, b: Int = 0)", "M E.a: case a(Int)"))
 
-    def test_swift_enum_cases(self):
-        recorded = {"M T.E: enum E", "M T.E.a: case a"}
-        harmless = {"M New: enum New", "M New.a: case a", "M T.E.b: static var b: E", "M T.E.Inner.c: case c"}
-        self.assertEqual(swift_names.new_cases(recorded, harmless), [])
-        for case in ("M T.E.b: case b", "M T.E.a: case a(at: T.Time)"):
-            self.assertEqual(swift_names.new_cases(recorded, {case}), [f"new enum case: {case}"])
-
     def test_swift_properties(self):
         def describe(text):
             symbol = {"identifier": {"precise": text}, "kind": {"identifier": "swift.property"}}

@@ -1,15 +1,12 @@
 """One node goes back alone, so that no peer can replace what it fails to read."""
 
-import os
 import re
 from collections import Counter
 
 from Compatibility import stored_data
 from Compatibility.parts import Stores
-from Compatibility.recorded import HERE, corrected, recorded_facts
+from Compatibility.recorded import LAST_RELEASE, corrected, recorded_facts
 from live_nodes import BINARY, Sandbox
-
-PREVIOUS = HERE / "releases" / os.environ["HERO_OLD_COMMIT"]
 
 
 def fields(facts):
@@ -28,7 +25,7 @@ def check(store, old_binary):
         stores = Stores(sandbox)
         for part, read in readers.items():
             old, new = (set(read(binary, sandbox.path, stores.new(store))) for binary in (old_binary, BINARY))
-            problems = [f"missing: {name}" for name in fields(recorded_facts(PREVIOUS, part)) - fields(old)]
-            problems += [f"only the old version reads: {fact}" for fact in corrected(PREVIOUS, old) - new]
+            problems = [f"missing: {name}" for name in fields(recorded_facts(LAST_RELEASE, part)) - fields(old)]
+            problems += [f"only the old version reads: {fact}" for fact in corrected(LAST_RELEASE, old) - new]
             assert not problems, "\n  ".join([f"{part}, written by the new version:", *sorted(problems)])
             print(f"ok: {part}: the old version reads {len(old)} facts as the new one does", flush=True)
