@@ -1,4 +1,4 @@
-"""The rolling upgrade and its rollback. Run it with scripts/test-upgrade."""
+"""The rolling upgrade, its rollback and the other parts of the test. Run it with scripts/test-upgrade."""
 
 import itertools
 import secrets
@@ -6,9 +6,22 @@ import sys
 
 from live_nodes import BINARY, STORES, Node, Sandbox, job, wait_for
 
-from . import alerts, calls, controls, in_place, leftovers, orders, releases, rollback, services, succession
+from . import (
+    alerts,
+    calls,
+    controls,
+    deployments,
+    full_stop,
+    in_place,
+    newer_data,
+    orders,
+    refused_mix,
+    rollback,
+    services,
+    succession,
+)
 from .catalog import Catalog
-from .cluster import DIRECTIONS, OLD_BINARY, Cluster, present
+from .cluster import DIRECTIONS, OLD_BINARY, PREVIOUS_RELEASE, Cluster, present
 from .features import Features
 from .inventory import Inventory
 from .workload import Workload
@@ -26,6 +39,9 @@ def use_everything(nodes, node, step, features, catalog):
     catalog.use(node, step)
     controls.use(nodes, node, step)
     orders.use(nodes, node, step)
+    deployments.use(nodes, node, step)
+    for member in nodes:
+        calls.expect(member.call("cluster.status")["oldest_release"], PREVIOUS_RELEASE)
 
 
 def roll(store):
@@ -115,8 +131,6 @@ def check(store):
     roll(store)
     alerts.check(store, OLD_BINARY)
     return_to_old_node(store)
-    leftovers.check(store)
-    releases.check(store)
     services.check(store)
     if store == "sqlite":
         move_store()
@@ -124,10 +138,12 @@ def check(store):
         succession.check()
 
 
+ON_BOTH_STORES = {"in-place": in_place, "full-stop": full_stop, "refused-mix": refused_mix, "newer-data": newer_data}
+
 if __name__ == "__main__":
     for part in sys.argv[1:]:
-        if part == "in-place":
+        if part in ON_BOTH_STORES:
             for name in STORES:
-                in_place.check(name)
+                ON_BOTH_STORES[part].check(name)
         else:
             check(part)

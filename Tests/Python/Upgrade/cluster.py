@@ -1,4 +1,4 @@
-"""Nodes of the previous release, and the two ways to change their version."""
+"""Nodes of earlier releases, and the two ways to change their version."""
 
 import os
 import re
@@ -11,6 +11,9 @@ from pathlib import Path
 from live_nodes import BINARY, Node, wait_for
 
 OLD_BINARY = Path(os.environ["HERO_OLD_BINARY"]).resolve()
+# The release before the previous one, which cannot share a cluster with this version.
+OLDER_BINARY = Path(os.environ["HERO_OLDER_BINARY"]).resolve()
+PREVIOUS_RELEASE = "0.6.0"
 DIRECTIONS = [("up", BINARY), ("back", OLD_BINARY)]
 # Stands in for the installed program, so that a test can act while the node runs neither version.
 DELAYED_PROGRAM = """#!/usr/bin/python3 -IS
@@ -27,13 +30,17 @@ def present(node):
     return {member["name"] for member in node.call("cluster.members") if member["state"] in ("alive", "suspect")}
 
 
+def running_version(node):
+    return re.search(r'hero_build_info.*\bversion="(.*?)"', node.http("GET", "/metrics")[1])[1]
+
+
 class InstalledNode(Node):
     """A node whose program has a fixed path, at which either version can be installed."""
 
-    def __init__(self, sandbox, name, config):
-        super().__init__(sandbox, OLD_BINARY, name, config)
+    def __init__(self, sandbox, binary, name, config):
+        super().__init__(sandbox, binary, name, config)
         self.program, self.gap = sandbox.path / f"{name}.program", sandbox.path / f"{name}.gap"
-        self.install(OLD_BINARY)
+        self.install(binary)
 
     def install(self, binary):
         self.binary = binary
@@ -51,7 +58,7 @@ class InstalledNode(Node):
 
 
 class Cluster:
-    def __init__(self, sandbox, store, size=3, **job_settings):
+    def __init__(self, sandbox, store, size=3, binary=OLD_BINARY, **job_settings):
         addresses, keys = [f"127.0.0.1:{sandbox.port()}" for _ in range(size)], [secrets.token_hex(32)]
         self.nodes, self.restarting, self.lock = [], None, threading.Lock()
         for index, address in enumerate(addresses):
@@ -60,7 +67,7 @@ class Cluster:
             config["jobs"] = {"resources": {"cpus": 16, "memory": "8GiB", "gpus": [f"gpu-of-{name}"]}} | job_settings
             if size > 1:
                 config["cluster"] = {"listen": address, "seeds": addresses[:index], "keys": keys}
-            self.nodes.append(InstalledNode(sandbox, name, config).start())
+            self.nodes.append(InstalledNode(sandbox, binary, name, config).start())
         self.wait_until_whole()
 
     def wait_until_whole(self):
@@ -75,7 +82,7 @@ class Cluster:
         assert len(present(node)) == len(self.nodes), f"{node.name} became ready with only {present(node)}"
         self.wait_until_whole()
         version = node.cli("--version").stdout.split()[-1]
-        running = re.search(r'hero_build_info.*\bversion="(.*?)"', node.http("GET", "/metrics")[1])[1]
+        running = running_version(node)
         assert running == version, f"{node.name} runs {running} instead of {version}"
         self.restarting = None
 
