@@ -37,7 +37,7 @@ test-deps:
 test-long: test-deps  ## Run hours of chaos tests and fuzzing with new seeds; resumable (ONLY=name selects jobs)
 	@scripts/test-long $(ONLY)
 
-test-upgrade: build  ## Test an upgrade, its rollback and old programs (needs git history; ONLY=part selects parts)
+test-upgrade: build  ## Test an upgrade, its rollback and the refusals (needs git history; ONLY=part selects parts)
 	@HERO_BINARY=$(abspath $(BUILD))/debug/hero-supervisor scripts/test-upgrade $(ONLY)
 
 reference: deps  ## Regenerate the API and CLI references, and the tables of methods

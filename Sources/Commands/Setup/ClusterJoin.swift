@@ -49,8 +49,7 @@ struct ClusterJoin: AsyncParsableCommand {
     plan.confines = options.confines(byDefault: members.contains(where: \.confinesJobs))
     if members.isEmpty, options.confine == nil {
       StandardStreams.error(
-        "warning: the member is too old to report whether the cluster confines jobs; set jobs.confine here if it does\n"
-      )
+        "warning: no member reported whether the cluster confines jobs; set jobs.confine here if it does\n")
     }
     guard usesPostgres || plan.postgresURL == nil else {
       throw CommandFailure.usage("--postgres: this cluster uses SQLite")

@@ -35,8 +35,6 @@ class Event:
     may_fail_restarts = False
     # Whether an order may fail, after it has taken effect in a node's memory.
     refuses_writes = False
-    # Whether it is an order that waits for a job of its own.
-    waits_for_job = False
     # Whether it applies a new version of the application, or of a runner's code.
     deploys = deploys_code = False
     # What the whole plan needs for its sake, and the variables of all nodes.

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import re
 import signal
 import time
 
@@ -19,7 +18,6 @@ from .history import (
     JOBS,
     LEASED,
     NODES,
-    SERVICE,
     SERVICES,
     UNPINNED,
     LostRuns,
@@ -464,25 +462,9 @@ class Upgrade(RestartInPlace):
 
     def prepare(self):
         super().prepare()
-        # A cluster with code cannot go back to 0.5.0.
-        previous = not self.scene.has_code and os.environ.get("HERO_OLD_BINARY")
-        self.taken_back = self.roaming if previous else ""
-        if previous:
-            # 0.5.0 places a service that has left its runner's owner anew, and this release then takes it back.
-            for _ in "back", "forth":
-                self.scene.excuse(self.roaming)
-            self.scene.pause(self.roaming)
-        self.target.install(previous or BINARY)
+        self.target.install(os.environ.get("HERO_OLD_BINARY", BINARY))
         self.scene.restart_in_place(self.target)
         self.target.install(BINARY)
-
-    def lost(self):
-        return {copy for copy in super().lost() if not re.fullmatch(self.taken_back, SERVICE + copy[0])}
-
-    @classmethod
-    def may_overlap(cls, earlier):
-        # The previous release forgets an order that waits.
-        return super().may_overlap(earlier) and not earlier.waits_for_job
 
 
 class LostDisk(Event):

@@ -189,7 +189,6 @@ class RunnerOrder(Event):
     """An order about a runner of its own on the target, which runs one job and has a second one queued."""
 
     numbers = itertools.count()
-    waits_for_job = True
     ignores_signals = False
 
     def prepare(self):
@@ -267,7 +266,7 @@ class StopRunner(RunnerOrder):
 
 
 class PauseRunner(RunnerOrder):
-    title, waits_for_job = "Pause a runner", False
+    title = "Pause a runner"
 
     def is_in_effect(self):
         return self.process.poll() == 0
