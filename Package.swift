@@ -21,6 +21,10 @@ let chained = swift + [.unsafeFlags(["-disable-cmo"], .when(configuration: .rele
 // Code off the hot paths compiles faster when it is optimised for size.
 let compact = chained + [.unsafeFlags(["-Osize"], .when(configuration: .release))]
 
+// Code off the request path also gets no specialised copies of generic functions, which halves the time to compile it.
+let cold =
+  compact + [.unsafeFlags(["-Xllvm", "-sil-disable-pass=generic-specializer"], .when(configuration: .release))]
+
 // For the small, stable targets in which the tests would otherwise spend most of their CPU time. Assertions stay on.
 let hot: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"] + keepsHops, .when(configuration: .debug))]
 
@@ -193,39 +197,34 @@ let package = Package(
       name: "Services",
       dependencies: [
         "Cluster", "EventLoop", "ExactText", "Gossip", "Placement", .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: compact),
+      ], swiftSettings: cold),
     // Acquires and releases runners, and moves their jobs.
     .target(
       name: "Hosting",
       dependencies: [
         "Cluster", "EventLoop", "ExactText", "Gossip", "JobFiles", "JobModel", "Queueing", "Services",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
-      ], swiftSettings: compact),
+      ], swiftSettings: cold),
     // Routes calls about jobs, runs, files and events, and carries them out on the responsible node.
     .target(name: "Jobs", dependencies: ["Hosting"], swiftSettings: compact),
     // Attempts that run away from their owner, on peers and workers, and those that outlast a restart.
     .target(name: "Work", dependencies: ["Jobs"], swiftSettings: compact),
     // Prepares runners' code, and takes deployments through their steps.
-    .target(name: "Deployments", dependencies: ["Work"], swiftSettings: compact),
+    .target(name: "Deployments", dependencies: ["Work"], swiftSettings: cold),
     // Members, drains, decommissioning, exports, moves of the store, and disk space.
-    .target(name: "Maintenance", dependencies: ["Work"], swiftSettings: compact),
+    .target(name: "Maintenance", dependencies: ["Work"], swiftSettings: cold),
     // Finds problems, collects the cluster's figures, and moves queues away from nodes that cannot run them.
-    .target(name: "Health", dependencies: ["Deployments", "Maintenance"], swiftSettings: compact),
+    .target(name: "Health", dependencies: ["Deployments", "Maintenance"], swiftSettings: cold),
     // Wires the layers below, and takes the calls about runners and services.
-    .target(name: "Registry", dependencies: ["Health"], swiftSettings: compact),
+    .target(name: "Registry", dependencies: ["Health"], swiftSettings: cold),
     // Fires schedules and starts pending runs.
     .target(
       name: "Scheduling",
       dependencies: [
         "Cluster", "EventLoop", "ExactText", "Gossip", "Registry", .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: compact),
-    // The library product: it re-exports the layers, and keeps deprecated names.
-    .target(
-      name: "Supervisor",
-      dependencies: [
-        "Catalog", "Cluster", "Execution", "Hosting", "JobModel", "Placement", "Queueing", "Registry", "Runners",
-        "Scheduling", "Services",
-      ], swiftSettings: chained),
+      ], swiftSettings: cold),
+    // Re-exports the layers.
+    .target(name: "Supervisor", dependencies: ["Scheduling"], swiftSettings: chained),
     // What both stores share.
     .target(
       name: "JobStoreSupport", dependencies: ["EventLoop", "JobFiles", "JobModel", "JSON"], swiftSettings: generic),
@@ -264,7 +263,7 @@ let package = Package(
         "Catalog", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "HTTPServer", "JSONRPC", "JobModel",
         "JobStoreSupport", "PostgresJobStore", "Supervisor", "SupervisorAPI", "TLS", "Terminal", "Webhooks",
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: compact),
+      ], swiftSettings: cold),
     // Exports a store's jobs to a file, and imports them.
     .target(
       name: "StoreTransfer",
@@ -280,14 +279,14 @@ let package = Package(
       dependencies: [
         "CCurl", "COpenSSL", "EventLoop", "ExactText", "JSONRPC", "Supervisor", "SupervisorAPI", "TLS",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
-      ], swiftSettings: compact),
+      ], swiftSettings: cold),
     // Decides which node tells the webhooks about a problem, and when.
     .target(
       name: "Alerts",
       dependencies: [
         "Cluster", "EventLoop", "ExactText", "Gossip", "JSONRPC", "Registry", "Webhooks",
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: compact),
+      ], swiftSettings: cold),
     // One node, wired from the parts above.
     .target(
       name: "Node",
@@ -297,7 +296,7 @@ let package = Package(
         "PostgresJobStore", "StoreTransfer",
         "Supervisor", "SQLiteJobStore", "SupervisorAPI", "TLS", "Terminal", "Webhooks",
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: compact),
+      ], swiftSettings: cold),
     .target(
       name: "Commands",
       dependencies: [
@@ -306,7 +305,7 @@ let package = Package(
         "Supervisor", "SupervisorAPI",
         "SupervisorClient", "TLS", "Terminal", .product(name: "ArgumentParser", package: "swift-argument-parser"),
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: compact),
+      ], swiftSettings: cold),
     .executableTarget(
       name: "hero-supervisor",
       dependencies: [
