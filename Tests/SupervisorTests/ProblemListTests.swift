@@ -24,7 +24,8 @@ struct ProblemListTests {
     #expect(shown.joined() == "...........!!!!.")
   }
 
-  private let (node, stopped) = (NodeName(trusted: "a"), Problem(.runnerStopped, subject: "r", cause: "c", remedy: "r"))
+  private let node = NodeName(trusted: "a")
+  private let stopped = Problem(.runnerStopped, subject: "r", cause: "c", remedy: "r")
 
   /// Passes a list through its saved form into a new one.
   private func restarted(_ list: ProblemList) throws -> ProblemList {
