@@ -3,7 +3,7 @@ import Supervisor
 /// What the checks before a move have found out.
 struct MoveChecks: Sendable {
   var members: [(node: NodeName, report: MoveReport)] = []
-  /// One for each member; `nil` for a node of 0.4.0.
+  /// One for each member.
   var trials: [MoveTrial] = []
   /// The services that will stop.
   var services: [ServiceName] = []

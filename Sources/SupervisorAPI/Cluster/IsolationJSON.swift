@@ -16,7 +16,7 @@ extension [NodeIsolation] {
       })
   }
 
-  /// Reads the field `isolation`, which an older node does not send.
+  /// Reads the field `isolation`.
   package init(json: JSON?) {
     self = (json?.arrayValue ?? []).map { member in
       var levels: [ExecutorName: Isolation] = [:]
