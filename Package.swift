@@ -22,6 +22,8 @@ let chained = swift + [.unsafeFlags(["-disable-cmo"], .when(configuration: .rele
 let compact = chained + [.unsafeFlags(["-Osize"], .when(configuration: .release))]
 
 // Code off the request path also gets no specialised copies of generic functions, which halves the time to compile it.
+// That is not for targets that handle each job or line: Hosting would add a tenth to the CPU time of a job in a cluster,
+// and Commands would double that of reading a large file.
 let cold =
   compact + [.unsafeFlags(["-Xllvm", "-sil-disable-pass=generic-specializer"], .when(configuration: .release))]
 
@@ -204,7 +206,7 @@ let package = Package(
       dependencies: [
         "Cluster", "EventLoop", "ExactText", "Gossip", "JobFiles", "JobModel", "Queueing", "Services",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
-      ], swiftSettings: cold),
+      ], swiftSettings: compact),
     // Routes calls about jobs, runs, files and events, and carries them out on the responsible node.
     .target(name: "Jobs", dependencies: ["Hosting"], swiftSettings: compact),
     // Attempts that run away from their owner, on peers and workers, and those that outlast a restart.
@@ -222,7 +224,7 @@ let package = Package(
       name: "Scheduling",
       dependencies: [
         "Cluster", "EventLoop", "ExactText", "Gossip", "Registry", .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: cold),
+      ], swiftSettings: compact),
     // Re-exports the layers.
     .target(name: "Supervisor", dependencies: ["Scheduling"], swiftSettings: chained),
     // What both stores share.
@@ -279,7 +281,7 @@ let package = Package(
       dependencies: [
         "CCurl", "COpenSSL", "EventLoop", "ExactText", "JSONRPC", "Supervisor", "SupervisorAPI", "TLS",
         .product(name: "Logging", package: "swift-log"), .product(name: "DequeModule", package: "swift-collections"),
-      ], swiftSettings: cold),
+      ], swiftSettings: compact),
     // Decides which node tells the webhooks about a problem, and when.
     .target(
       name: "Alerts",
@@ -296,7 +298,7 @@ let package = Package(
         "PostgresJobStore", "StoreTransfer",
         "Supervisor", "SQLiteJobStore", "SupervisorAPI", "TLS", "Terminal", "Webhooks",
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: cold),
+      ], swiftSettings: compact),
     .target(
       name: "Commands",
       dependencies: [
@@ -305,7 +307,7 @@ let package = Package(
         "Supervisor", "SupervisorAPI",
         "SupervisorClient", "TLS", "Terminal", .product(name: "ArgumentParser", package: "swift-argument-parser"),
         .product(name: "Logging", package: "swift-log"),
-      ], swiftSettings: cold),
+      ], swiftSettings: compact),
     .executableTarget(
       name: "hero-supervisor",
       dependencies: [
