@@ -28,7 +28,9 @@ extension MovableStore {
     if let excess = records.first(where: { map[$0.subject] == nil }) {
       throw .unavailable("the store cannot hold more records of kind \(excess.kind.rawValue)")
     }
-    let outcome = (changes.count, records.filter { map[$0.subject] != $0 }, map.all)
+    // Every node writes the protocol floor by itself, so it is nothing to report.
+    let reported = records.filter { $0.kind != .protocolFloor }
+    let outcome = (changes.count { $0.kind != .protocolFloor }, reported.filter { map[$0.subject] != $0 }, map.all)
     if pauses {
       let subject = RestoreHold.subject
       let version = max(GossipNode.date, (map[subject]?.version ?? 0) + 1)

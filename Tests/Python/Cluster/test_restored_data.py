@@ -45,3 +45,13 @@ def test_a_restore_into_postgresql_keeps_a_halt_and_warns_of_nothing(sandbox, ne
     )
     assert "copy" not in log.read_text()
     assert "sequences" not in (sandbox.path / "copy.log").read_text()
+
+
+def test_an_import_into_a_used_store_reports_no_protocol_floor(sandbox):
+    origin, copy = (Node(sandbox, BINARY, name, RUNNERS) for name in ("origin", "copy"))
+    for node in origin, copy:
+        node.start().stop()
+    origin.cli("store", "export", "--output", "backup")
+    done = copy.cli("store", "import", "backup")
+    assert "record" not in done.stdout
+    assert done.stderr == ""
