@@ -285,7 +285,7 @@ package actor Node {
       let checking = Task(executorPreference: loop) {
         await registry.problems.run(
           with: [NodeProblems(node: self, store: store, registry: registry, records: records)],
-          savingTo: records.problems, announced: { records.alerts.openProblems })
+          savingTo: records.problems, announced: { records.alerts.openProblems + Self.simulatedProblems })
       }
       await stopWaiters.wait(while: { stopRequests == 0 && failure == nil && !restartsForMove && !restartsInPlace })
       for task in [renewing, absences, runnerStops, upkeep, checking] {

@@ -41,7 +41,8 @@ extension Node {
   }
 
   /// Lets a test follow each kind to its readers. Optimised builds ignore the variable.
-  private static let simulatedProblems: [Problem] = {
+  /// They count as announced, which spares them the long waits of some kinds.
+  static let simulatedProblems: [Problem] = {
     #if DEBUG
       (getenv("HERO_TEST_PROBLEMS").map { String(cString: $0) } ?? "").split(separator: " ").map {
         Problem(Problem.Kind(rawValue: String($0)), subject: "test", cause: "simulated \($0)", remedy: "none")
