@@ -26,8 +26,8 @@ def test_a_crontab_warns_that_its_user_is_not_kept():
 
 
 def test_values_that_yaml_would_misread_are_quoted():
-    done = convert("A=no\nB=NULL\n@daily true\n@daily echo a: b #c\n")
-    for line in 'A: "no"', 'B: "NULL"', 'payload: "true"', 'payload: "echo a: b #c"':
+    done = convert("A=no\nB=NULL\nC=true\n@daily echo a: b #c\n")
+    for line in 'A: "no"', 'B: "NULL"', 'C: "true"', 'payload: "cd || exit; echo a: b #c"':
         assert line in done.stdout
 
 
