@@ -156,8 +156,13 @@ package actor PlacementLoop: NodeActor {
       }
       if core.lifecycle.isSuspended { continue }
       await carryOut(await ownership.failovers())
+      let pinned = await hosting.pinned
       let placements = await placements()
-      await carryOut(placements)
+      for action in placements {
+        // An operator's move since then overrules this one. The next round decides again.
+        if case .move(let queue, _) = action, !pinned.contains(queue), await hosting.pinned.contains(queue) { continue }
+        await carryOut([action])
+      }
       checkPlacementTimeout()
       // A reconciliation scans all runners, so one per registration would be quadratic. Unless the next one is urgent,
       // it waits nine times as long as this one took, but at most 500 ms.

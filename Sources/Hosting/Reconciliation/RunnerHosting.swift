@@ -244,8 +244,13 @@ package actor RunnerHosting: NodeActor {
   }
 
   /// Notes that an operator wants a queue on this node, so that it stays here when members join (`pinned`).
-  func pin(_ queue: QueueName) {
-    if local.configured.values.contains(where: { $0.queue == queue }) { pinned.insert(queue) }
+  /// A move that has begun ends first, so that the operator's move then goes to the new owner.
+  func pin(_ queue: QueueName) async {
+    let runners = local.configured.values.filter { $0.queue == queue }.map(\.name)
+    guard !runners.isEmpty else { return }
+    pinned.insert(queue)
+    await beginChange(of: runners)
+    endChange(of: runners)
   }
 
   /// Transfers the local runners of a queue to another node. Returns once the backlog has arrived there too.
