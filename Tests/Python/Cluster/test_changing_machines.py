@@ -29,8 +29,10 @@ def test_nothing_deleted_returns_and_nothing_else_is_lost(sandbox, store):
     assert "may run on any node (n1, n2)" in schedule(n1, "deleted", "r")
     n1.call("runner.update", name="r", require=["node=n1"])
     n1.call("secret.set", runner="r", name="password", value="hunter2")
-    assert "run only on n1" in schedule(n2, "kept", "r")
     wait_for("n2's disk", lambda: b"password" in (n2.data / "records").read_bytes())
+    assert "run only on n1" in schedule(n2, "kept", "r")
+    # A write shows in the file before its header commits it, which is certain only once the next one shows.
+    wait_for("n2's next write", lambda: b"kept" in (n2.data / "records").read_bytes())
     cluster.kill(n2)
     n1.call("schedule.delete", name="deleted")
     n1.call("secret.delete", runner="r", name="password")
