@@ -296,7 +296,7 @@ let package = Package(
         "Alerts", "Cluster", "NodeSettings", "EventLoop", "ExactText", "Gossip", "HTTPServer", "JobStoreSupport",
         "JSONRPC",
         "PostgresJobStore", "StoreTransfer",
-        "Supervisor", "SQLiteJobStore", "SupervisorAPI", "TLS", "Terminal", "Webhooks",
+        "Supervisor", "SQLiteJobStore", "SupervisorAPI", "SupervisorClient", "TLS", "Terminal", "Webhooks",
         .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: compact),
     .target(

@@ -30,7 +30,9 @@ extension RecordKeeper {
 package enum ClusterVersions {
   package static let peerProtocols = SWIM.supportedProtocols
   /// Names the oldest release that may use data with this protocol floor: the previous one, or this one.
-  package static func oldestRelease(floor: UInt8) -> String { floor < peerProtocols.upperBound ? "0.6.0" : "0.7.0" }
+  package static func oldestRelease(floor: UInt8) -> String {
+    floor < peerProtocols.upperBound ? OutdatedPeers.previousRelease : "0.7.0"
+  }
   /// The format of the `records` file.
   package static let records = 2
 }

@@ -2,12 +2,20 @@ import Gossip
 
 /// The live peers whose release is too old to share a cluster with this one.
 package struct OutdatedPeers: Sendable {
+  /// The oldest release that is not outdated.
+  package static let previousRelease = "0.6.0"
   /// What an operator must do about them.
-  package static let advice = "stop all nodes, upgrade them and start them, or upgrade to 0.6.0 first"
+  package static let advice = "stop all nodes, upgrade them and start them, or upgrade to \(previousRelease) first"
 
   /// Whether a program that offers these protocols is too old, whatever the cluster's protocol floor.
   package static func isOutdated(_ protocols: ClosedRange<UInt8>) -> Bool {
     protocols.upperBound < SWIM.supportedProtocols.lowerBound
+  }
+
+  /// Like `isOutdated(_:)`, for the API, which lists the members' releases but not their protocols.
+  package static func isOutdated(release: String) -> Bool {
+    func numbers(_ release: String) -> [Int] { release.split(separator: ".").map { Int($0) ?? .max } }
+    return !release.isEmpty && numbers(release).lexicographicallyPrecedes(numbers(previousRelease))
   }
 
   private var reasons: [MemberAddress: String] = [:]

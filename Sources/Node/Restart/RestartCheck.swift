@@ -10,6 +10,7 @@ import PostgresJobStore
 import SQLiteJobStore
 import Supervisor
 import SupervisorAPI
+import SupervisorClient
 import Terminal
 
 /// The trial before a restart in place: the running node calls the installed program, which checks what it can without
@@ -29,7 +30,9 @@ package enum RestartCheck {
     let executors = try configuration.makeExecutors(logger)
     let limit = try loop.runToCompletion {
       await Result.of {
-        try await refuseSkippedRelease(from: "/proc/\(getppid())/exe", configuration, on: loop)
+        try await refuseSkippedRelease(of: configuration.nodeName, running: "/proc/\(getppid())/exe", on: loop) {
+          await members(configuration, on: loop)
+        }
         try await rehearse(configuration, executors, on: loop, logger)
         return try await checkStore(configuration, on: loop, logger)
       }
@@ -45,25 +48,39 @@ package enum RestartCheck {
 
   /// Throws if the running node or a live member is too old for this program, which would then never become ready.
   /// - Parameter running: the path of the running node's program.
-  static func refuseSkippedRelease(from running: String, _ configuration: NodeConfiguration, on loop: EventLoop)
-    async throws(CommandFailure)
-  {
+  static func refuseSkippedRelease(
+    of node: NodeName, running: String, on loop: EventLoop, members: () async -> [JSON]
+  ) async throws(CommandFailure) {
     func refusal(_ node: String, _ version: String) -> CommandFailure {
       .failed("node \(node) runs \(version), which is too old for \(Program.version)", hints: [OutdatedPeers.advice])
     }
     // Several releases write the same handover, so only the program can tell. One that cannot be run is not refused.
     if let result = try? await run(running, ["version", "--json"], environment: [:], on: loop),
       let versions = try? JSON.parse(result.stdout), let version = versions["version"]?.stringValue,
-      let newest = versions["peer_protocol"]?.intValue, OutdatedPeers.isOutdated(0...UInt8(clamping: newest))
+      let newest = versions["peer_protocol"]?.intValue.map(UInt8.init(clamping:))
     {
-      throw refusal(configuration.nodeName.rawValue, version)
+      if OutdatedPeers.isOutdated(0...newest) { throw refusal(node.rawValue, version) }
+      // This release would not have become ready beside an outdated member.
+      if newest >= SWIM.supportedProtocols.upperBound { return }
     }
-    // Only a cluster on SQLite keeps its saved members up to date.
-    guard case .sqlite = configuration.store, configuration.cluster.isConfigured else { return }
-    for member in configuration.cluster.options.savedMembers ?? []
-    where [.alive, .suspect].contains(member.state) && OutdatedPeers.isOutdated(member.profile.protocols) {
-      throw refusal(member.name.rawValue, member.profile.version)
+    for member in await members() where member["state"] == "alive" || member["state"] == "suspect" {
+      guard let version = member["version"]?.stringValue, OutdatedPeers.isOutdated(release: version) else { continue }
+      throw refusal(member["name"]?.stringValue ?? "", version)
     }
+  }
+
+  /// Asks the running node, since with PostgreSQL it saves no members. Returns none if it accepts no admin key.
+  private static func members(_ configuration: NodeConfiguration, on loop: EventLoop) async -> [JSON] {
+    let directory = configuration.dataDirectory
+    let keys = configuration.auth.adminSecrets + [AdminSecretFile.load(from: directory)].compactMap(\.self)
+    for key in keys {
+      let client = SupervisorClient(
+        endpoints: [Endpoint(socket: DataDirectory.socket(in: directory))], secret: key.reveal(), loop: loop)
+      let members = try? await client.call("cluster.members", .array([]), timeout: .seconds(5))
+      await client.close()
+      if let members = members?.arrayValue { return members }
+    }
+    return []
   }
 
   private static func rehearse(

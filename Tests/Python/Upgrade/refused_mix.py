@@ -6,7 +6,7 @@ import time
 from live_nodes import BINARY, Node, Sandbox, job, wait_for
 
 from .calls import expect
-from .cluster import OLDER_BINARY, Cluster, present, running_version
+from .cluster import OLD_BINARY, OLDER_BINARY, Cluster, present, running_version
 from .in_place import Gate
 
 ADVICE = "stop all nodes"
@@ -58,12 +58,13 @@ def refuse_joins(cluster, store):
         node.stop()
 
 
-def refuse_restart(node):
-    version = running_version(node)
+def refuse_restart(node, outdated):
+    version, former = running_version(node), node.binary
     node.install(BINARY)
     done = node.cli("cluster", "restart", node.name, check=False)
     assert done.returncode != 0 and "failed its check" in done.stderr and ADVICE in done.stderr, done
-    node.install(OLDER_BINARY)
+    assert f"node {outdated.name} runs {running_version(outdated)}" in done.stderr, done
+    node.install(former)
     assert node.is_ready()
     expect(running_version(node), version)
 
@@ -80,7 +81,11 @@ def check(kind):
         pid = wait_for("the long job", lambda: owner.call("job.logs", job_id="long")["data"])
 
         refuse_joins(cluster, store)
-        refuse_restart(owner)
+        refuse_restart(owner, outdated=owner)
+        # In an unfinished upgrade to the previous release, only the peer is too old.
+        with cluster.restart_in_place(owner, OLD_BINARY):
+            pass
+        refuse_restart(owner, outdated=cluster.nodes[1])
 
         gate.open()
         expect(owner.call("job.result", job_id="long"), {"success": pid})
