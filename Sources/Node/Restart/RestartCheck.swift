@@ -31,7 +31,7 @@ package enum RestartCheck {
     let limit = try loop.runToCompletion {
       await Result.of {
         try await refuseSkippedRelease(of: configuration.nodeName, running: "/proc/\(getppid())/exe", on: loop) {
-          await members(configuration, on: loop)
+          () async throws(CommandFailure) in try await members(configuration, on: loop)
         }
         try await rehearse(configuration, executors, on: loop, logger)
         return try await checkStore(configuration, on: loop, logger)
@@ -49,7 +49,7 @@ package enum RestartCheck {
   /// Throws if the running node or a live member is too old for this program, which would then never become ready.
   /// - Parameter running: the path of the running node's program.
   static func refuseSkippedRelease(
-    of node: NodeName, running: String, on loop: EventLoop, members: () async -> [JSON]
+    of node: NodeName, running: String, on loop: EventLoop, members: () async throws(CommandFailure) -> [JSON]
   ) async throws(CommandFailure) {
     func refusal(_ node: String, _ version: String) -> CommandFailure {
       .failed("node \(node) runs \(version), which is too old for \(Program.version)", hints: [OutdatedPeers.advice])
@@ -63,24 +63,33 @@ package enum RestartCheck {
       // This release would not have become ready beside an outdated member.
       if newest >= SWIM.supportedProtocols.upperBound { return }
     }
-    for member in await members() where member["state"] == "alive" || member["state"] == "suspect" {
+    for member in try await members() where member["state"] == "alive" || member["state"] == "suspect" {
       guard let version = member["version"]?.stringValue, OutdatedPeers.isOutdated(release: version) else { continue }
       throw refusal(member["name"]?.stringValue ?? "", version)
     }
   }
 
-  /// Asks the running node, since with PostgreSQL it saves no members. Returns none if it accepts no admin key.
-  private static func members(_ configuration: NodeConfiguration, on loop: EventLoop) async -> [JSON] {
-    let directory = configuration.dataDirectory
-    let keys = configuration.auth.adminSecrets + [AdminSecretFile.load(from: directory)].compactMap(\.self)
-    for key in keys {
+  /// Asks the running node, since with PostgreSQL it saves no members. A key of any configured scope may list them.
+  static func members(_ configuration: NodeConfiguration, on loop: EventLoop) async throws(CommandFailure) -> [JSON] {
+    guard configuration.cluster.isConfigured else { return [] }
+    let (auth, directory) = (configuration.auth, configuration.dataDirectory)
+    let generated = [AdminSecretFile.load(from: directory)].compactMap(\.self)
+    var reason = "there is no API key"
+    for key in auth.adminSecrets + generated + auth.userSecrets + auth.registerSecrets {
       let client = SupervisorClient(
         endpoints: [Endpoint(socket: DataDirectory.socket(in: directory))], secret: key.reveal(), loop: loop)
-      let members = try? await client.call("cluster.members", .array([]), timeout: .seconds(5))
+      var members: [JSON]?
+      do {
+        members = try await client.call("cluster.members", .array([]), timeout: .seconds(5)).arrayValue
+      } catch {
+        reason = "\(error)"
+      }
       await client.close()
-      if let members = members?.arrayValue { return members }
+      if let members { return members }
     }
-    return []
+    throw .failed(
+      "cannot ask the running node which releases its members run: \(reason)",
+      hints: ["keep one of its API keys in the configuration until it is upgraded, or drain it and restart it fully"])
   }
 
   private static func rehearse(

@@ -2,6 +2,7 @@ import Cluster
 import Gossip
 import JSON
 import JobModel
+import NodeSettings
 import Terminal
 import TestKit
 import Testing
@@ -46,6 +47,22 @@ import Testing
     // A node without a cluster lists itself without a version.
     let others = [OutdatedPeers.previousRelease, Program.version, "0.100.0", "1.0.0", ""].map { peer(state, $0) }
     try await check(running: Self.oldest, members: others, isRefusedFor: nil)
+  }
+
+  @Test(arguments: [true, false])
+  func `only in a cluster must the running node list its members`(isMember: Bool) async throws {
+    let cluster = isMember ? #", "cluster": {"listen": "127.0.0.1:7946"}"# : ""
+    let file = directory.write(
+      #"{"auth": {"admin_secrets": ["0123456789abcdef0123456789abcdef"]}\#(cluster)}"#, to: "node.json", mode: 0o600)
+    let environment = ["HERO_DATA_DIR": directory.path, "HERO_NODE_NAME": "n1"]
+    let configuration = try ConfigurationLoader(file: file, environment: environment).load().configuration
+    try await withLoop { loop in
+      var failure: CommandFailure?
+      do throws(CommandFailure) { _ = try await RestartCheck.members(configuration, on: loop) } catch {
+        failure = error
+      }
+      #expect(failure?.message.contains("cannot reach a node") == (isMember ? true : nil))
+    }
   }
 
   @Test func `after a full stop, a member that is still down prevents no restart`() async throws {

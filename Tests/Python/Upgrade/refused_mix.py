@@ -3,7 +3,7 @@
 import json
 import time
 
-from live_nodes import BINARY, Node, Sandbox, job, wait_for
+from live_nodes import BINARY, KEY, Node, Sandbox, job, wait_for
 
 from .calls import expect
 from .cluster import OLD_BINARY, OLDER_BINARY, Cluster, present, running_version
@@ -69,6 +69,19 @@ def refuse_restart(node, outdated):
     expect(running_version(node), version)
 
 
+def refuse_restart_with_other_keys(node, outdated):
+    text, former = node.config.read_text(), node.binary
+    replaced = {"admin_secrets": ["a-new-key-that-the-running-node-lacks"]}
+    node.config.write_text(json.dumps(json.loads(text) | {"auth": replaced}))
+    node.install(BINARY)
+    done = node.cli("cluster", "restart", node.name, check=False)
+    assert done.returncode != 0 and "which releases its members run" in done.stderr, done
+    node.install(former)
+    node.config.write_text(json.dumps(json.loads(text) | {"auth": replaced | {"user_secrets": [KEY]}}))
+    refuse_restart(node, outdated)
+    node.config.write_text(text)
+
+
 def check(kind):
     with Sandbox() as sandbox:
         store = sandbox.store(kind)
@@ -86,6 +99,7 @@ def check(kind):
         with cluster.restart_in_place(owner, OLD_BINARY):
             pass
         refuse_restart(owner, outdated=cluster.nodes[1])
+        refuse_restart_with_other_keys(owner, outdated=cluster.nodes[1])
 
         gate.open()
         expect(owner.call("job.result", job_id="long"), {"success": pid})
