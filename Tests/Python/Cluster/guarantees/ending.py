@@ -57,10 +57,15 @@ def stop_work(scene, work):
     def jobs(**filters):
         return [job["id"] for job in scene.call("jobs.query", fields=["status"], limit=1000, **filters)["jobs"]]
 
+    def last_firing():
+        return max(firing_times(jobs(runner="own")), default=0)
+
     probed = scene.history.probed
     probed.close()
     work.streams.stop()
-    scene.linger(lambda: max(firing_times(jobs(runner="own")), default=0) > probed.end - FIRING_SECONDS, time.time())
+    scene.linger(lambda: last_firing() > probed.end - FIRING_SECONDS, time.time())
+    # A firing that began before the pause stores its run after it, so pause between two firings.
+    scene.linger(lambda: last_firing() + FIRING_SECONDS > time.time() + 2, last_firing() + FIRING_SECONDS)
     scene.call("schedule.pause", name="pipeline")
     scene.linger(lambda: not any(jobs(status=status) for status in UNFINISHED * 2), time.time() + scene.patience)
 
