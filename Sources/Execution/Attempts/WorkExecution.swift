@@ -153,7 +153,11 @@ public actor WorkExecution {
     _ attempt: Attempt, _ launch: Attempt.Launch, begunAt begun: ContinuousClock.Instant?, for source: any WorkSource
   ) async throws(UVError) -> AttemptReport {
     attempt.launch = launch
-    defer { attempt.launch = nil }
+    executors.automatic?.noteStart(of: launch.process, "job", launch.assignment.job.id.rawValue, by: launch.executor)
+    defer {
+      attempt.launch = nil
+      executors.automatic?.noteEnd(of: launch.process)
+    }
     var report = try await supervise(attempt, launch, for: source)
     if let begun { await health.noteStart(by: attempt.executor, at: begun) }
     if let reason = fenceReason(of: attempt, report.end, source) { (report.end, report.summary) = (.fenced, reason) }

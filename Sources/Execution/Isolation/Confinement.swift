@@ -34,6 +34,14 @@ package struct Confinement: Sendable {
     privatePaths.map { "h\($0)" } + (payloadFile.map { ["r\($0)"] } ?? [])
   }
 
+  /// The directories above the private paths in which this process can create files, which a job cannot. Blocking.
+  func unwritableDirectories() -> [String] {
+    let hidden = privatePaths.map { Sandbox.realPath($0) ?? $0 }
+    return Set(privatePaths.flatMap(GrantedEntries.ancestors)).sorted().filter { directory in
+      access(directory, W_OK) == 0 && !hidden.contains { Sandbox.path(directory, isIn: $0) }
+    }
+  }
+
   /// Points `HOME` and `TMPDIR` to the workspace where a job could not use the usual directory.
   func redirect(_ variables: inout [VariableName: String], to workspace: String) {
     if let home = variables["HOME"], privatePaths.contains(where: { Sandbox.path(home, isIn: $0) }) {

@@ -2,6 +2,14 @@ import EventLoop
 import Glibc
 import JobModel
 
+extension KeptLauncher {
+  fileprivate var isConfined: Bool {
+    var flags: UInt64 = 0
+    _ = pread(order.take(), &flags, MemoryLayout<UInt64>.size, off_t(LaunchOrder.flagsOffset))
+    return flags & LaunchOrder.confinedFlag != 0
+  }
+}
+
 // Hands running processes to the next program, and takes them from the previous one.
 extension WorkExecution {
   /// Whether an attempt is between its launch and the end of its process, where `ProcessGuard.freeze` holds it.
@@ -68,7 +76,8 @@ extension WorkExecution {
   private func adopt(_ kept: KeptProcess, by name: ExecutorName, in directory: String) async throws(UVError)
     -> AdoptedParts
   {
-    guard case .process(let executor)? = executors[name] else {
+    // The process may be older than an automatic confinement.
+    guard case .process(let executor)? = (kept.launcher.isConfined ? executors : executors.asConfigured)[name] else {
       throw UVError(errno: ENOENT, operation: "find executor \(name)")
     }
     let workspace = Workspace(in: workspaces, for: executor, groups, named: FileName(directory))

@@ -260,7 +260,9 @@ package actor ServiceCopy {
     let access = setup.executor.confinement.map { rules in
       Task(executorPreference: loop) { await self.watchAccess(under: rules) }
     }
+    launcher.executors.automatic?.noteStart(of: process, "service", program.service, by: setup.executor)
     let end = await launcher.wait(for: process, setup, input: setup.input)
+    launcher.executors.automatic?.noteEnd(of: process)
     self.process = nil
     running = nil
     (facts.lostPaths, facts.newPaths) = ([], [])
