@@ -24,6 +24,8 @@ public final class HTTPRequest: Sendable {
   public let capacity: BudgetShare?
   /// Reports when the client closes or half-closes its connection; `nil` outside a server.
   package let hangUp: HangUp?
+  /// The local user who owns the connection; `nil` outside a server.
+  package let user: PeerUser?
 
   /// Creates a request; `client` defaults to `peer`.
   public convenience init(
@@ -32,13 +34,14 @@ public final class HTTPRequest: Sendable {
   ) {
     self.init(
       method: method, target: target, headers: headers, body: body, peer: peer, client: client, origin: origin,
-      capacity: capacity, hangUp: nil)
+      capacity: capacity, hangUp: nil, user: nil)
   }
 
   init(
     method: HTTPMethod, target: String, headers: HTTPHeaders, body: [UInt8], peer: HTTPPeer, client: HTTPPeer?,
-    origin: RequestOrigin, capacity: BudgetShare?, hangUp: HangUp?
+    origin: RequestOrigin, capacity: BudgetShare?, hangUp: HangUp?, user: PeerUser?
   ) {
+    self.user = user
     self.hangUp = hangUp
     self.method = method
     self.target = target

@@ -19,6 +19,7 @@ final class RequestReader {
   private let writer: ResponseWriter
   private let setup: ConnectionSetup
   private let peer: HTTPPeer
+  private let user: PeerUser
   private let isTrustedProxy: Bool
   /// Where the connection's task waits for queued work.
   private let consumer: Waiters
@@ -52,6 +53,7 @@ final class RequestReader {
   ) {
     self.transport = transport
     self.peer = peer
+    user = PeerUser(peer, on: transport.stream)
     self.writer = writer
     self.setup = setup
     self.consumer = consumer
@@ -152,7 +154,8 @@ final class RequestReader {
     } else {
       let request = HTTPRequest(
         method: head.method, target: head.target, headers: head.headers, body: body, peer: peer,
-        client: client(of: head), origin: origin(of: head), capacity: writer.share, hangUp: transport.hangUp)
+        client: client(of: head), origin: origin(of: head), capacity: writer.share, hangUp: transport.hangUp,
+        user: user)
       if parser.offersUpgrade, let work = upgrade(request, framing) {
         enqueue(work, bytes)
       } else if needsJudge(request) {

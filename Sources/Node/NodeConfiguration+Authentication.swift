@@ -60,7 +60,9 @@ extension Authenticator {
     case .toAll:
       logger.warning(
         "anyone who can reach the API can read jobs and stop runners without a key: auth.open_methods is true")
-    case .toThisMachine: logger.info("local clients need no API key for methods without a secret parameter")
+    case .toThisMachine:
+      logger.info(
+        "local clients need no API key for methods without a secret parameter if they run as this user or root")
     case .closed(let reason): logger.info("all API methods require a key", metadata: ["reason": "\(reason)"])
     }
   }

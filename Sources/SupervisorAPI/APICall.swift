@@ -15,6 +15,8 @@ public final class APICall: Sendable {
   public let client: HTTPPeer
   /// Where the request came from, such as this machine or a proxy; decides whether it may do without a key.
   let origin: RequestOrigin
+  /// The local user who sent it, which decides what it may do without a key.
+  let user: PeerUser?
   /// The request's share of the server's memory budget, from which methods reserve memory.
   let capacity: BudgetShare?
   /// Opens subscriptions; `nil` over plain HTTP.
@@ -37,6 +39,7 @@ public final class APICall: Sendable {
     bearer = HTTPEndpoint.bearer(request.headers)
     client = request.client
     origin = request.origin
+    user = request.user
     capacity = request.capacity
     subscriptions = nil
     hangUp = request.hangUp
@@ -51,6 +54,7 @@ public final class APICall: Sendable {
     self.bearer = bearer
     client = opening.client
     origin = opening.origin
+    user = opening.user
     self.capacity = capacity
     self.subscriptions = subscriptions
     trace = nil

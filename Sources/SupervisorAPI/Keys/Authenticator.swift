@@ -28,7 +28,7 @@ public final class Authenticator: Sendable {
   /// The configured keys. `scopes` holds only `scope`, so that a call need not allocate that set.
   private let keys: [(scope: Scope, scopes: Set<Scope>, secret: [UInt8])]
   /// The keys created at run time.
-  let created: KeyDirectory
+  package let created: KeyDirectory
   package let workerKeys = WorkerKeys()
   private let configuredOpenMethods: OpenMethods
   /// Whether anyone may call `OpenMethods.coreReads` without a key, whatever `openMethods` is.
@@ -136,7 +136,7 @@ public final class Authenticator: Sendable {
   /// Authorizes `GET /metrics`, which needs a key unless `openMethods` allows the caller. A key that is presented must
   /// have read access to all runners.
   func admitToMetrics(_ call: APICall) throws(JSONRPCError) {
-    try admit([.user, .register, .read], secret: nil, call).requireAllRunners()
+    try admit([.user, .register, .read], secret: nil, call, method: OpenMethods.metrics).requireAllRunners()
   }
 
   /// The identity and permissions of a caller's key.
@@ -169,7 +169,7 @@ public final class Authenticator: Sendable {
     if let given = Self.presentedKey(secret, call) {
       return try check(given, scopes, call, isNew: isNew, orTrigger: orTrigger)
     }
-    if let refusal = refusal(of: call, isCoreRead: OpenMethods.coreReads.contains(method)) { throw refusal }
+    if let refusal = refusal(of: call, method: method) { throw refusal }
     return .everything
   }
 
@@ -179,10 +179,16 @@ public final class Authenticator: Sendable {
   }
 
   /// Returns the error for a request without any key, or `nil` if the request is allowed.
-  /// - Parameter isCoreRead: whether it calls one of `OpenMethods.coreReads`; `nil` if it is not parsed yet.
-  func refusal(of call: APICall, isCoreRead: Bool?) -> JSONRPCError? {
+  /// - Parameter method: `nil` if the request is not parsed yet.
+  func refusal(of call: APICall, method: String?) -> JSONRPCError? {
+    var isCoreRead: Bool? { method.map(OpenMethods.coreReads.contains) }
     if opensCoreReads, isCoreRead != false { return nil }
-    guard let reason = openMethods.refusal(of: call.origin) else { return nil }
+    let openMethods = openMethods
+    var reason = openMethods.refusal(of: call.origin)
+    if reason == nil, case .toThisMachine = openMethods, let method, !OpenMethods.harmless.contains(method) {
+      reason = OpenMethods.refusal(ofUser: call.user?.uid)
+    }
+    guard let reason else { return nil }
     if openMethods == .toThisMachine, case .proxy(let field) = call.origin { proxied.refused(call, field: field) }
     let value = isCoreRead == true ? "\"core_reads\"" : "true"
     return .unauthorized("\(Self.missingKey); auth.open_methods: \(value) admits clients without one", since: reason)

@@ -1,4 +1,5 @@
 import EventLoop
+import Glibc
 import HTTPServer
 
 /// Who may call, without a key, the methods that have no `secret` in the API contract, `openrpc.json`.
@@ -8,7 +9,7 @@ import HTTPServer
 public enum OpenMethods: Hashable, Sendable {
   /// Open to anyone who can reach the node, by explicit configuration.
   case toAll
-  /// Open to local requests (`RequestOrigin.thisMachine`).
+  /// Open to local requests (`RequestOrigin.thisMachine`) of the node's user and root. Other users get `harmless`.
   case toThisMachine
   /// Every caller needs a key.
   /// - Parameter reason: the setting that closed them, in words for the client and for the log.
@@ -50,6 +51,22 @@ public enum OpenMethods: Hashable, Sendable {
     "list_runners", "jobs.list", "job.status", "job.result", "get_runner_status", "get_all_runner_status",
     "get_all_status",
   ]
+
+  /// What any local user may call, since it changes nothing and shows no job's contents.
+  static let harmless: Set<String> = [
+    "list_runners", "job.status", "get_runner_status", "get_all_runner_status", "get_all_status", metrics,
+  ]
+  /// Stands for the metrics page among the names of methods.
+  static let metrics = "GET /metrics"
+  private static let ownUser = geteuid()
+
+  /// Why a local user may call only `harmless` methods; `nil` for the node's user and root, who can read its files.
+  /// - Parameter uid: `nil` if it is unknown.
+  static func refusal(ofUser uid: UInt32?) -> String? {
+    if uid == ownUser || uid == 0 { return nil }
+    let sender = uid.map { "the request is from uid \($0)" } ?? "the user who sent the request cannot be identified"
+    return "\(sender), and without a key only the node's user (uid \(ownUser)) and root may call this method"
+  }
 
   /// Resolves the setting. `automatic` allows local requests unless `openings` has a reason to require a key.
   public static func decide(_ setting: Setting, _ openings: Openings) -> OpenMethods {

@@ -50,7 +50,7 @@ public struct RequestKeys: KeyJudge {
     case .key: return .hasValidKey
     case .duplicate(let error): return refuse(.parseError(error), scan)
     case .unknownKeys, .none:
-      guard let error = authenticator.refusal(of: call, isCoreRead: nil) else { return .needsNoKey }
+      guard let error = authenticator.refusal(of: call, method: nil) else { return .needsNoKey }
       audit?.refused("a large request", key: wrongKeys.last, call.client)
       guard let last = wrongKeys.last else { return refuse(error, scan) }
       let reasons = wrongKeys.reduce(into: [:]) { $0[$1.reason, default: 0] += 1 }
