@@ -1,4 +1,5 @@
 import CLibPQ
+import Glibc
 
 /// Describes errors in a connection string without revealing any part of it.
 ///
@@ -24,6 +25,25 @@ public enum ConnectionString {
     guard let options = libpq.conninfoParse(text, nil) else { return nil }
     defer { libpq.conninfoFree(options) }
     return values(of: options)
+  }
+
+  /// Returns the options with those of the service file and the environment, but not the hosts. Blocking.
+  static func effectiveValues(of text: String) -> [String: String] {
+    // libpq resolves a service only for a connection. With more hosts than addresses, it stops right after that.
+    guard let handle = connect([("dbname", text), ("host", "a,b"), ("hostaddr", "-")]) else { return [:] }
+    defer { libpq.finish(handle) }
+    guard let options = libpq.conninfo(handle) else { return [:] }
+    defer { libpq.conninfoFree(options) }
+    return values(of: options)
+  }
+
+  /// Calls `PQconnectdbParams`. `dbname` may be a connection string, and later options override earlier ones.
+  static func connect(_ options: [(String, String)]) -> OpaquePointer? {
+    let keys = options.map { strdup($0.0) } + [nil]
+    let values = options.map { strdup($0.1) } + [nil]
+    defer { for word in keys + values { free(word) } }
+    let expandDBName: Int32 = 1
+    return libpq.connectdbParams(keys.map { UnsafePointer($0) }, values.map { UnsafePointer($0) }, expandDBName)
   }
 
   /// Returns the options that a parsed connection string sets, by keyword.

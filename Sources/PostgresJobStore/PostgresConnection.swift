@@ -130,19 +130,15 @@ final class PostgresConnection: @unchecked Sendable {
   private static func connect(
     _ url: String, _ defaults: [(String, String)], _ hosts: [(String, String)]
   ) throws(PostgresError) -> Opened {
-    // Later entries override earlier ones, so the URL overrides the defaults.
-    let options = defaults + [("dbname", url)] + hosts + SystemAuthorities.parameters(for: url)
-    let keys = options.map { strdup($0.0) } + [nil]
-    let values = options.map { strdup($0.1) } + [nil]
-    defer { for word in keys + values { free(word) } }
-    let expandDBName: Int32 = 1
-    let handle = libpq.connectdbParams(keys.map { UnsafePointer($0) }, values.map { UnsafePointer($0) }, expandDBName)
+    let verification = SystemAuthorities.parameters(for: url)
+    let handle = ConnectionString.connect(defaults + [("dbname", url)] + hosts + verification)
     guard let handle else { throw .notConnected("out of memory") }
     _ = libpq.setNoticeReceiver(handle, { _, _ in }, nil)
     guard libpq.status(handle) == CONNECTION_OK else {
       let reason = ConnectionString.redacted(String(cString: libpq.errorMessage(handle)!))
       libpq.finish(handle)
-      throw .notConnected(reason)
+      let isExplained = !verification.isEmpty && ["SSL", "certificate"].contains(where: reason.contains)
+      throw .notConnected(isExplained ? "\(reason) (\(SystemAuthorities.explanation))" : reason)
     }
     guard libpq.setnonblocking(handle, 1) == 0, libpq.enterPipelineMode(handle) == 1 else {
       libpq.finish(handle)

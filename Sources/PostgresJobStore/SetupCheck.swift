@@ -11,7 +11,6 @@ package enum SetupCheck {
     -> PostgresJobStoreError?
   {
     let outcome = await loop.withTimeout(timeout) { () -> PostgresJobStoreError? in
-      if let problem = ignoredAuthorities(in: options.url) { return problem }
       do throws(PostgresError) {
         let connection = try await options.connect(on: loop)
         defer { connection.close() }
@@ -24,16 +23,6 @@ package enum SetupCheck {
     }
     let silence = PostgresError.unanswered("the database did not respond within \(timeout.components.seconds) s")
     return outcome ?? PostgresJobStoreError(description: "\(silence)", remedy: silence.connectionRemedy)
-  }
-
-  /// Finds a connection string that asks for the system's CAs in vain. It does not connect.
-  package static func ignoredAuthorities(in url: String) -> PostgresJobStoreError? {
-    guard url.contains("sslrootcert"), ConnectionString.problem(with: url) == nil, SystemAuthorities.areIgnored(by: url)
-    else { return nil }
-    return PostgresJobStoreError(
-      description:
-        "libpq \(ClientLibrary.version) does not check the server against sslrootcert=system in this sslmode",
-      remedy: "set sslmode=verify-full")
   }
 
   /// Throws if the database has the wrong encoding, or is behind a pooler in the wrong mode.

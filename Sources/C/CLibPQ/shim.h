@@ -2,8 +2,8 @@
 #include <postgresql/libpq-fe.h>
 
 #define HERO_LIBPQ_FUNCTIONS(DO) \
-  DO(backendPID) DO(clear) DO(cmdTuples) DO(connectdbParams) DO(conninfoFree) DO(conninfoParse) DO(consumeInput) \
-  DO(enterPipelineMode) DO(errorMessage) DO(finish) DO(flush) DO(freemem) DO(getResult) DO(getisnull) DO(getlength) \
+  DO(backendPID) DO(clear) DO(cmdTuples) DO(connectdbParams) DO(conninfo) DO(conninfoFree) DO(conninfoParse) \
+  DO(consumeInput) DO(enterPipelineMode) DO(errorMessage) DO(finish) DO(flush) DO(freemem) DO(getResult) DO(getisnull) DO(getlength) \
   DO(getvalue) DO(host) DO(hostaddr) DO(isBusy) DO(libVersion) DO(nfields) DO(notifies) DO(ntuples) DO(parameterStatus) \
   DO(pipelineSync) DO(port) DO(resultErrorField) DO(resultStatus) DO(sendPrepare) DO(sendQueryParams) DO(sendQueryPrepared) \
   DO(setNoticeReceiver) DO(setnonblocking) DO(socket) DO(sslStruct) DO(status) DO(transactionStatus)

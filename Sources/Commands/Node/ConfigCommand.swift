@@ -52,9 +52,7 @@ struct ConfigCommand: ParsableCommand {
       var problems: [ConfigurationProblem] = []
       var warnings: [ConfigurationProblem] = []
       do throws(ConfigurationError) {
-        let loaded = try loader.load()
-        warnings = loaded.warnings
-        if let warning = loaded.configuration.databaseWarning { StandardStreams.error("warning: \(warning)\n") }
+        warnings = try loader.load().warnings
       } catch {
         (problems, warnings) = (error.problems, error.warnings)
       }

@@ -35,7 +35,6 @@ package struct NodeCommand: ParsableCommand {
     defer { ProcessLog.flush() }
     let logger = Logger(label: "configuration")
     for warning in loaded.warnings { logger.warning("\(warning)") }
-    if let warning = loaded.configuration.databaseWarning { logger.warning("\(warning)") }
     try Node.run(loaded.configuration) { [options] () throws(CommandFailure) in
       do { _ = try options.load() } catch { throw error as? CommandFailure ?? .failed("\(error)") }
     }

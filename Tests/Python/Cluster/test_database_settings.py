@@ -1,10 +1,8 @@
-"""`--node-lease`, and the warning about a URL that does not verify its server."""
+"""`--node-lease`."""
 
-import ctypes
 import json
 
 from harness import PATIENT_PROFILE, Member, sql, wait_for_postgres, wait_until_linked
-from live_nodes import BINARY, Node
 from test_join import Machine
 
 
@@ -48,17 +46,3 @@ def test_store_move_sets_the_lease_of_every_node(sandbox, new_store):
     wait_for_postgres(n1, n2)
     assert (n1.lease, n2.lease, n3.join(token).lease) == (120, 120, 120)
     assert leases_in_force(url) == ["n1|120", "n2|120"]
-
-
-def test_system_authorities_without_verification_get_a_warning(sandbox, new_store):
-    url, advice = new_store("postgres")["postgres"]["url"] + "?sslrootcert=system", "sslmode=verify-full"
-    # From version 16, libpq itself verifies the server.
-    is_unverified = ctypes.CDLL("libpq.so.5").PQlibVersion() < 160000
-    lax = Node(sandbox, BINARY, "lax", {"store": {"postgres": {"url": url}}})
-    verifying = Node(sandbox, BINARY, "verifying", {"store": {"postgres": {"url": f"{url}&{advice}"}}})
-    assert (advice in lax.cli("config", "check", "--strict").stderr) == is_unverified
-    assert advice not in verifying.cli("config", "check", "--strict").stderr
-    if is_unverified:
-        for starts in 1, 2:
-            lax.start().stop()
-            assert (sandbox.path / "lax.log").read_text().count(advice) == starts

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from harness import sql
-from live_nodes import BINARY, ENVIRONMENT, PATIENCE, Sandbox, wait_for
+from live_nodes import BINARY, ENVIRONMENT, PATIENCE, Node, Sandbox, wait_for
 from test_join import NOBODY, Machine, echo
 
 PASSWORD = "Hush-hush"
@@ -110,10 +110,34 @@ def test_the_system_s_authorities_verify_the_server(sandbox, server):
     assert "certificate verify failed" in set_up(n1, "init", "--postgres", f"{url}&sslmode=verify-full")
     other_name = url.replace("localhost", "127.0.0.1") + "&sslmode=verify-full"
     assert "does not match" in set_up(n2, "init", "--postgres", other_name, **trusting)
-    assert "verify-full" in set_up(n3, "init", "--postgres", f"{url}&sslmode=require", **trusting)
-    assert set_up(n4, "init", "--postgres", f"{url}&sslmode=verify-full", **trusting) == ""
+    assert "does not match" in set_up(n3, "init", "--postgres", url.replace("localhost", "127.0.0.1"), **trusting)
+    assert set_up(n4, "init", "--postgres", url, **trusting) == ""
     n4.variables |= trusting
     echo(n4.start())
+
+
+@pytest.mark.parametrize("source", ["url", "require", "disable", "variable", "service", "service variable"])
+def test_the_system_s_authorities_imply_verification_wherever_they_are_named(sandbox, server, source):
+    services = sandbox.path / "services"
+    services.write_text("[hero]\nsslrootcert=system\n")
+    query, variables = {
+        "url": ("?sslrootcert=system", {}),
+        "require": ("?sslrootcert=system&sslmode=require", {}),
+        "disable": ("?sslrootcert=system", {"PGSSLMODE": "disable"}),
+        "variable": ("", {"PGSSLROOTCERT": "system"}),
+        "service": ("?service=hero", {"PGSERVICEFILE": str(services)}),
+        "service variable": ("", {"PGSERVICEFILE": str(services), "PGSERVICE": "hero"}),
+    }[source]
+    url = server.database()[1] + query
+    assert "certificate verify failed" in set_up(Machine(sandbox, "n1"), "init", "--postgres", url, **variables)
+    assert set_up(Machine(sandbox, "n2"), "init", "--postgres", url, SSL_CERT_FILE=server.certificate, **variables) == ""
+
+
+def test_a_node_that_asks_for_the_system_s_authorities_never_connects_in_plain_text(sandbox, new_store):
+    url = new_store("postgres")["postgres"]["url"]
+    Node(sandbox, BINARY, "n1", {"store": {"postgres": {"url": f"{url}?sslrootcert=system"}}}).launch()
+    wait_for("the reason", lambda: "implies sslmode=verify-full" in (sandbox.path / "n1.log").read_text())
+    assert sql(url, TABLES) == "0"
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root may chown")
