@@ -88,6 +88,21 @@ def test_pods_stay_in_the_service_for_the_node_lease(helm):
         assert node["readinessProbe"]["periodSeconds"] * node["readinessProbe"]["failureThreshold"] == lease
 
 
+@pytest.mark.parametrize("text, seconds", [
+    ("2m", 120), ("1min 30s", 90), ("0.05 Hours", 180), ("9000ms", 9), ("7.5", 7.5),
+])
+def test_durations_mean_what_they_mean_to_the_node(helm, text, seconds):
+    variable = f"env[0].name=HERO_STORE_POSTGRES_LEASE_SECONDS,env[0].value={text}"
+    for lease in f"config.store.postgres.lease_seconds={text}", variable:
+        objects = render(helm, REQUIRED, f"--set={lease},drainSeconds={text},killGraceSeconds={text}")
+        pod = objects["Deployment/hero"]["spec"]["template"]["spec"]
+        probe = pod["containers"][0]["readinessProbe"]
+        assert seconds <= probe["periodSeconds"] * probe["failureThreshold"] < seconds + probe["periodSeconds"]
+        assert pod["terminationGracePeriodSeconds"] == 2 * seconds + 25
+        times = json.loads(objects["ConfigMap/hero"]["data"]["hero.json"])["jobs"]
+        assert times == {"drain_seconds": seconds, "kill_grace_seconds": seconds}
+
+
 def test_image_tags(helm):
     required, digest = "--set=image.repository=hero,existingSecret=keys", "sha256:" + "a" * 64
     for flag, expected in {
@@ -120,7 +135,8 @@ def test_renders_with_the_defaults_of_0_2_0(helm, tmp_path):
 
 
 @pytest.mark.parametrize("value", [
-    "existingSecret=", "image.repository=", "replica=2", "drainSeconds=1m", "config.jobs.drain_seconds=9",
+    "existingSecret=", "image.repository=", "replica=2", "drainSeconds=soon", "config.jobs.drain_seconds=9",
+    "drainSeconds=2d", "killGraceSeconds=1M", "killGraceSeconds=5s1m", "config.store.postgres.lease_seconds=2 moons",
     "ingress.enabled=true", "maxUnavailable=half", "fullnameOverride=A_b", r"podLabels.app\.kubernetes\.io/name=a",
 ])
 def test_names_a_wrong_value(helm, value):

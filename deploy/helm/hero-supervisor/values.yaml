@@ -24,11 +24,13 @@ replicas: 3
 # The number or percentage of pods that may be evicted at a time.
 maxUnavailable: 1
 # A stopping node waits drainSeconds for its jobs, then sends SIGTERM, and SIGKILL after killGraceSeconds.
+# Both also take a duration, such as 10m.
 drainSeconds: 30
 killGraceSeconds: 5
 
 # The nodes' configuration file. The chart adds the addresses, the secrets and the two times above.
 # It is stored in a ConfigMap, so refer to further secrets as env:NAME and set them in `env`.
+# Jobs are confined once a key that is not an admin's can submit (jobs.confine).
 config:
   log:
     format: json

@@ -49,6 +49,51 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- toJson .defaults }}
 {{- end }}
 
+{{/* The duration .value in seconds, in the syntax of the node's settings: 90, 2.5, 5min or 1h 30m. .path names it. */}}
+{{- define "hero.seconds" -}}
+{{- $given := include "hero.string" .value }}
+{{- $text := lower $given }}
+{{- $number := `([0-9]+\.?[0-9]*|\.[0-9]+)` }}
+{{- $total := 0.0 }}
+{{- if regexMatch (printf `^\+?%s(e[-+]?[0-9]+)?$` $number) $text }}
+  {{- $total = float64 $text }}
+{{- else }}
+  {{- /* Other tools read 1M as a month. */}}
+  {{- $isValid := and $text (not (and (contains "M" $given) (regexMatch `[0-9. ]m([^a-z]|$)` $text))) }}
+  {{- range $unit := list (list "w|wks?|weeks?" 604800) (list "d|days?" 86400) (list "h|hrs?|hours?" 3600) (list "m|mins?|minutes?" 60) (list "s|secs?|seconds?" 1) (list "ms|msecs?|milliseconds?" 0.001) }}
+    {{- $part := regexFind (printf "^%s *[a-z]+ *" $number) $text }}
+    {{- if regexMatch (printf "^%s *(%s) *$" $number (first $unit)) $part }}
+      {{- $total = addf $total (mulf (regexFind $number $part | float64) (last $unit)) }}
+      {{- $text = trimPrefix $part $text }}
+    {{- end }}
+  {{- end }}
+  {{- if or $text (not $isValid) }}
+    {{- fail (printf "%s: expected a number of seconds or a duration such as 30s, 5m or 1h30m, got %q" .path $given) }}
+  {{- end }}
+{{- end }}
+{{- if and .maximum (gt $total (float64 .maximum)) }}
+  {{- fail (printf "%s: expected at most %d seconds, got %q" .path .maximum $given) }}
+{{- end }}
+{{- toJson $total }}
+{{- end }}
+
+{{- define "hero.drainSeconds" -}}
+{{ include "hero.seconds" (dict "path" "drainSeconds" "value" .Values.drainSeconds "maximum" 86400) }}
+{{- end }}
+
+{{- define "hero.killGraceSeconds" -}}
+{{ include "hero.seconds" (dict "path" "killGraceSeconds" "value" .Values.killGraceSeconds "maximum" 3600) }}
+{{- end }}
+
+{{/* The node lease, or 6 if none is set. A variable overrides the file, as it does for the node. */}}
+{{- define "hero.leaseSeconds" -}}
+{{- $lease := dict "path" "config.store.postgres.lease_seconds" "value" (((.Values.config.store).postgres).lease_seconds | default 6) }}
+{{- range .Values.env }}
+  {{- if and (eq (toString .name) "HERO_STORE_POSTGRES_LEASE_SECONDS") .value }}{{ $lease = dict "path" .name "value" .value }}{{ end }}
+{{- end }}
+{{- include "hero.seconds" $lease }}
+{{- end }}
+
 {{- define "hero.image" -}}
 {{- $image := .Values.image }}
 {{- /* In a values file, 1.0 arrives as 1, and a long number loses digits. */}}
@@ -96,8 +141,8 @@ store:
   postgres:
     url: file:/etc/hero-supervisor/secrets/postgres-url
 jobs:
-  drain_seconds: {{ .Values.drainSeconds }}
-  kill_grace_seconds: {{ .Values.killGraceSeconds }}
+  drain_seconds: {{ include "hero.drainSeconds" . }}
+  kill_grace_seconds: {{ include "hero.killGraceSeconds" . }}
 {{- end }}
 
 {{/* Fails if .given has a setting that is also in .owned. */}}

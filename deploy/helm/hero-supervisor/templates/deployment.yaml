@@ -25,7 +25,7 @@ spec:
       # A service named hero would add HERO_* variables, which the node reads as settings.
       enableServiceLinks: false
       # The margin covers the preStop hook, the last commits and leaving the cluster.
-      terminationGracePeriodSeconds: {{ add .Values.drainSeconds .Values.killGraceSeconds 25 }}
+      terminationGracePeriodSeconds: {{ addf (include "hero.drainSeconds" .) (include "hero.killGraceSeconds" .) 25 | ceil | int }}
       securityContext: {{ include "hero.override" (dict "defaults" (include "hero.podSecurityContext" . | fromYaml) "given" .Values.podSecurityContext) }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ include "hero.strings" .Values.nodeSelector }}
@@ -83,7 +83,7 @@ spec:
             timeoutSeconds: 3
             # In a database outage no pod is ready, yet workers must reach one for as long as the node lease lasts.
             # The default lease is too short for that to matter, so two probes suffice.
-            failureThreshold: {{ divf (((.Values.config.store).postgres).lease_seconds | default 6) 3 | ceil | int }}
+            failureThreshold: {{ divf (include "hero.leaseSeconds" .) 3 | ceil | int | max 1 }}
           lifecycle:
             # Lets the service stop sending new connections. SIGTERM then drains the node.
             preStop:
