@@ -73,7 +73,7 @@ write_files:
       #!/bin/sh
       set -eu
       name=$(sed -n 's/.*"node_name": *"\([^"]*\)".*/\1/p' /var/lib/hero-supervisor/node.json)
-      until hero-supervisor cluster drain "$name" --wait --timeout 5s; do
+      until hero-supervisor cluster drain "$name" --wait --no-wait-services --timeout 5s; do
         # The last node cannot be drained, and just stops.
         [ $? = 124 ] || exit 0
         # If all machines shut down together, a drained node must take over to store its jobs' results.
