@@ -143,8 +143,9 @@ package actor Node {
 
   private func runUntilStopped(isOutputCut: Bool) async throws -> Sequel {
     let executors = try configuration.makeExecutors(logger)
-    let createdKeys = KeyDirectory()
+    let createdKeys = KeyDirectory(confinement: executors.automatic)
     let auth = try configuration.makeAuthenticator(executors, createdKeys: createdKeys, on: loop, logger: logger)
+    if configuration.auth.hasSubmitters { createdKeys.noteSubmitter() }
     audit = try AuditLog.open(configuration, on: loop)
     output = try OutputFile(configuration, on: loop)
     if isOutputCut { output?.file.endForeignLine() }
@@ -164,6 +165,7 @@ package actor Node {
       try await records.use(store)
       try secrets.start()
       await records.publishLabels(of: configuration.nodeName, configuration.cluster)
+      await records.publishSubmitters(of: createdKeys)
       auth.logOpenMethods(to: logger)
       let system = cluster?.makeSystem()
       let registry = try await startRegistry(store, records, processes, executors, system)
@@ -278,17 +280,23 @@ package actor Node {
       let renewing = Task(executorPreference: loop) { await self.keepRenewing(renewal) }
       let absences = Task(executorPreference: loop) { await registry.membership.watchAbsences() }
       let runnerStops = Task(executorPreference: loop) { await api.completeRunnerStops() }
+      let listed = Task(executorPreference: loop) { [logger, schedules = configuration.schedules] in
+        await ConfiguredSchedules(registry, records.keeper, logger: logger).keepListed(schedules)
+      }
       let upkeep = Task(executorPreference: loop) { [loop, logger] in
         var upkeep = RecordUpkeep(keeper: records.keeper)
-        await upkeep.run(in: registry.view.cluster, on: loop, logger: logger)
+        await upkeep.run(in: registry.view.cluster, keys: auth.created, on: loop, logger: logger)
       }
       let checking = Task(executorPreference: loop) {
         await registry.problems.run(
-          with: [NodeProblems(node: self, store: store, registry: registry, records: records)],
+          with: [
+            NodeProblems(node: self, store: store, registry: registry, records: records),
+            ConfinementProblems(context: registry.context),
+          ],
           savingTo: records.problems, announced: { records.alerts.openProblems + Self.simulatedProblems })
       }
       await stopWaiters.wait(while: { stopRequests == 0 && failure == nil && !restartsForMove && !restartsInPlace })
-      for task in [renewing, absences, runnerStops, upkeep, checking] {
+      for task in [renewing, absences, runnerStops, listed, upkeep, checking] {
         task.cancel()
         await task.value
       }

@@ -108,6 +108,13 @@ struct NodeRecords {
     await publish(LabelDirectory.body(cluster.labels(of: node)), as: LabelDirectory.kind, of: node)
   }
 
+  /// Tells the other nodes of a configured key before it can submit. `RecordUpkeep` repeats a write that fails.
+  func publishSubmitters(of keys: KeyDirectory) async {
+    do throws(RecordsUnwritable) { try await keys.publishSubmitters(in: keeper) } catch {
+      logger.warning("cannot save that jobs need confinement, trying again", metadata: ["reason": "\(error.reason)"])
+    }
+  }
+
   func publish(_ resources: NodeResources, of node: NodeName) async {
     await publish(Array(resources.amounts.stored.utf8), as: .nodeResources, of: node)
   }

@@ -3,6 +3,7 @@ import EventLoop
 import Gossip
 import Logging
 import Supervisor
+import SupervisorAPI
 
 /// Keeps routine work from filling the quotas of replicated records.
 struct RecordUpkeep {
@@ -13,10 +14,11 @@ struct RecordUpkeep {
   init(keeper: RecordKeeper) { self.keeper = keeper }
 
   /// Runs until it is cancelled.
-  mutating func run(in cluster: ClusterNode?, on loop: EventLoop, logger: Logger) async {
+  mutating func run(in cluster: ClusterNode?, keys: KeyDirectory, on loop: EventLoop, logger: Logger) async {
     let interval = Duration.seconds(TestDelays.capped(30))
     await loop.repeating("tidy the cluster's records", every: interval, first: .seconds(1), logger: logger) {
       try await keeper.raiseProtocolFloor(to: ClusterVersions.peerProtocols.lowerBound)
+      try await keys.publishSubmitters(in: keeper)
       let members = await cluster?.members.map { ($0.name, $0.isPresent) }
       try await tidy(presence: members.map { Dictionary($0) { $1 } })
     }

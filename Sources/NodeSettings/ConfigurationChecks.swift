@@ -105,7 +105,7 @@ enum ConfigurationChecks {
       // A job that is confined, has another user or has a sandbox with a network can reach the loopback port. It could
       // join the cluster and escape its isolation, because a member can make other nodes run anything.
       let isolated = (reading.executors.map(\.configuration) + Executors.builtIn).first {
-        $0.user != nil || ($0.sandbox?.hasNetwork ?? $0.confines ?? reading.jobs.confines)
+        $0.user != nil || ($0.sandbox?.hasNetwork ?? $0.confines ?? reading.jobs.confines) == true
       }
       guard let isolated else { return }
       findings.problem(

@@ -238,7 +238,7 @@ struct ConfigurationSchema {
     section.fill(&jobs.options.killGrace, "kill_grace_seconds", seconds: 0...3600)
     section.fill(&jobs.shutdownGrace, "drain_seconds", seconds: 0...86_400)
     section.fill(&jobs.controlGroups, "control_groups", .controlGroups)
-    section.fill(&jobs.confines, "confine", .bool)
+    section.fill(&jobs.confines, "confine", .boolOrAuto)
     section.fill(&jobs.privatePaths, "private_paths", .list(of: .absolutePath, what: "absolute paths"))
     jobs.options.slots = section.optional("slots", .int(0...RunnerSettings.maximumConcurrency))
     section.fill(&jobs.options.resources, "resources", .nodeResources)
@@ -341,6 +341,13 @@ extension SettingKind<JobsConfiguration.ControlGroups> {
       if let bool = node.asBool { return bool ? .always : .never }
       return node.asString == "auto" ? .whereAvailable : nil
     })
+}
+
+extension SettingKind<Bool?> {
+  /// `nil` stands for "auto".
+  static let boolOrAuto = simple(
+    "true, false or \"auto\"", show: { $0.map { .bool($0) } ?? .string("auto") },
+    parse: { node -> Bool?? in node.asString == "auto" ? .some(nil) : node.asBool.map { .some($0) } })
 }
 
 extension SettingKind<String> {

@@ -132,6 +132,11 @@ package struct AuthConfiguration: Sendable {
   /// Whether anyone who reaches the API may call some methods without a key.
   package var isOpenToAll: Bool { openMethods == .always || opensCoreReads }
 
+  /// Whether a configured key that is not an admin's can submit jobs.
+  package var hasSubmitters: Bool {
+    userSecrets.contains { key in !adminSecrets.contains { $0.reveal().utf8.elementsEqual(key.reveal().utf8) } }
+  }
+
   /// Whether a key of any scope is configured.
   package var hasKeys: Bool { !(adminSecrets.isEmpty && userSecrets.isEmpty && registerSecrets.isEmpty) }
 }
@@ -163,8 +168,8 @@ package struct JobsConfiguration: Sendable {
   package var shutdownGrace = Duration.seconds(30)
   /// Whether each job gets a control group.
   package var controlGroups = ControlGroups.whereAvailable
-  /// Whether jobs of the node's user are kept from its private paths.
-  package var confines = false
+  /// Whether jobs of the node's user are kept from its private paths; `nil` for `"auto"` (`AutomaticConfinement`).
+  package var confines: Bool?
   /// Private paths in addition to the node's own.
   package var privatePaths: [String] = []
 

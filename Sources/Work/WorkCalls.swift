@@ -45,6 +45,8 @@ extension Calls {
   /// Identifies this process, for an owner that may have leased jobs to an earlier one.
   static let currentRun = Call<Void, NodeRun>("node.run")
   package static let jobIsolation = Call<Void, NodeIsolation>("node.isolation")
+  /// Reports on the node's automatic confinement, which it starts first if the argument is true.
+  package static let confinement = Call<Bool, ConfinementReport>("node.confinement")
   package static let activity = Call<Void, NodeActivity>("node.activity")
   /// Stops a job that this node executes for the caller. Returns whether it has the job.
   static let stopWork = Call<WorkLease, Bool>("work.stop")
@@ -106,6 +108,7 @@ extension ClusterWork {
       return run
     }
     calls.serve(Calls.jobIsolation) { self.isolation }
+    calls.serve(Calls.confinement) { starts in try await self.confinement(starting: starts) }
     calls.serve(Calls.activity) {
       NodeActivity(
         slots: self.slotUsage, uncappedJobs: self.uncappedJobs,

@@ -11,9 +11,10 @@ struct ConfigurationSchemaTests {
     String(decoding: try FileBytes.read("\(Self.root)/\(path)").bytes, as: UTF8.self)
   }
 
-  @Test("accepts cluster.example.json as it is, with every address on loopback")
+  @Test("accepts cluster.example.json with its key, also when confined, with every address on loopback")
   func exampleLoads() throws {
-    let loaded = try ConfigurationLoader(file: "\(Self.root)/cluster.example.json", environment: [:]).load()
+    let environment = ["CLUSTER_KEY": String(repeating: "1f", count: 32), "HERO_JOBS_CONFINE": "true"]
+    let loaded = try ConfigurationLoader(file: "\(Self.root)/cluster.example.json", environment: environment).load()
     let configuration = loaded.configuration
     #expect(loaded.warnings.isEmpty)
     #expect(configuration.runners.map(\.name.rawValue) == ["default"])

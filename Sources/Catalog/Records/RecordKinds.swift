@@ -48,6 +48,8 @@ extension RecordKind {
   package static let runNote = RecordKind(rawValue: 64)
   package static let deployment = RecordKind(rawValue: 86)
   package static let runnerProblems = RecordKind(rawValue: 87)
+  /// Exists once a key that is not an admin's could submit jobs.
+  package static let submitters = RecordKind(rawValue: 88)
   package static let runnerDefaults = RecordKind(rawValue: 70)
   package static let runnerDefaultsOwner = RecordKind(rawValue: 71)
 
@@ -90,6 +92,7 @@ extension RecordKind {
 
     .key: (.export, nil),
     .keyCreator: (.export, nil),
+    .submitters: (.export, .standard),
     .runnerSettings: (.export, .standard),
     .runnerOwner: (.export, .standard),
     .runnerDefaults: (.export, .standard),

@@ -28,7 +28,8 @@ struct KeyCreate: AsyncParsableCommand {
       (everything), user (jobs), register (runners), read (read-only methods) or
       worker (executing jobs remotely). --runner limits the key to those runners'
       jobs. --template, instead of both, creates a trigger-only key. Once the first
-      key is created, methods that were open require a key on every node.
+      key is created, methods that were open require a key on every node. The first
+      key of scope user also confines new jobs, unless jobs.confine is false.
 
       EXAMPLES
         umask 077; hero-supervisor key create ci --scope user > ci.key
@@ -92,6 +93,7 @@ struct KeyCreate: AsyncParsableCommand {
       params["expires_at"] = .string("\(Timestamp(milliseconds: Timestamp.now.milliseconds + time))")
     }
     let answer = try await client.call("key.create", .object(params))
+    if let notice = answer["notice"]?.stringValue { StandardStreams.error("note: \(notice)\n") }
     if let warning = answer["warning"]?.stringValue { StandardStreams.error("warning: \(warning)\n") }
     if client.json { return StandardStreams.out(json: answer) }
     // Pass `.null` in place of the answer, which may hold the key and must not appear in an error message.

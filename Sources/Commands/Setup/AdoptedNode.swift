@@ -99,7 +99,7 @@ struct AdoptedNode {
     guard !node.auth.isOpenToAll || !node.api.listen.isLoopback || options.api != nil else {
       throw .usage("--adopt: auth.open_methods would open the API to other machines; remove it, or pass --api")
     }
-    guard options.confine != false || !node.jobs.confines else {
+    guard options.confine != false || node.jobs.confines != true else {
       throw .usage("--no-confine: the node confines its jobs; change jobs.confine in its configuration instead")
     }
   }

@@ -59,7 +59,7 @@ struct ClusterInit: AsyncParsableCommand {
     await plan.chooseListeners(on: loop)
     let recovered = try recover.map(RecoveryFile.read)
     let confinesByDefault = recovered?.confines == true || (plan.isService && !adopt)
-    plan.confines = adopted?.node.jobs.confines == true || options.confines(byDefault: confinesByDefault)
+    plan.confinement = adopted?.node.jobs.confines == true ? true : options.confines(byDefault: confinesByDefault)
     guard plan.apiAddress.port != 0 else {
       throw CommandFailure.usage("--api: port 0 cannot be used, because the join token names the port")
     }

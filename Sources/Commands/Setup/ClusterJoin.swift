@@ -46,7 +46,7 @@ struct ClusterJoin: AsyncParsableCommand {
     let (usesPostgres, members, source) = try await request.check()
     await plan.chooseListeners(source: source, on: loop)
     let address = plan.node.cluster.advertise ?? plan.node.cluster.listen
-    plan.confines = options.confines(byDefault: members.contains(where: \.confinesJobs))
+    plan.confinement = options.confines(byDefault: members.contains(where: \.confinesJobs))
     if members.isEmpty, options.confine == nil {
       StandardStreams.error(
         "warning: no member reported whether the cluster confines jobs; set jobs.confine here if it does\n")

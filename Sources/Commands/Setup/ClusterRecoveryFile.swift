@@ -38,7 +38,8 @@ struct ClusterRecoveryFile: ParsableCommand {
     let path = "\(directory)/\(NodePlan.recoveryFile)"
     do {
       let credentials = try ClusterCredentials(of: node, authority: files.loadAuthority().authority)
-      try DurableFile.write(RecoveryFile(credentials: credentials, confines: node.jobs.confines).bytes, to: path)
+      try DurableFile.write(
+        RecoveryFile(credentials: credentials, confines: node.jobs.confines == true).bytes, to: path)
     } catch {
       throw CommandFailure.failed("cannot write \(path): \(error)")
     }

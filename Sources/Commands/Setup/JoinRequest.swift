@@ -27,7 +27,8 @@ struct JoinRequest {
       return endpoint
     }
     self.loop = loop
-    client = SupervisorClient(endpoints: endpoints, tls: .client(pinning: token.fingerprint), loop: loop)
+    client = SupervisorClient(
+      endpoints: endpoints, tls: .client(pinning: token.fingerprint), loop: loop, limits: .withoutPatience)
     params = [
       "token_secret": .string(token.secret), "node": .string(plan.node.nodeName.rawValue),
       "claim": .string("\(hostName() ?? "") \(plan.node.apiHost) \(plan.node.dataDirectory)"),

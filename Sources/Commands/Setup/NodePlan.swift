@@ -18,7 +18,9 @@ struct NodePlan {
   let keptSettings: JSONObject?
   /// Whether the operator has chosen each listen address.
   let isAPIChosen, isClusterChosen: Bool
-  var confines = false
+  /// The value of `jobs.confine`; `nil` leaves it unset.
+  var confinement: Bool?
+  var confines: Bool { confinement == true }
 
   /// Whether the data directory is that of the packaged service.
   var isService: Bool { node.dataDirectory == DataDirectory.standard(environment: [:], isRoot: true) }
@@ -94,7 +96,7 @@ struct NodePlan {
       if let seconds = credentials.leaseSeconds { postgres["lease_seconds"] = .double(seconds) }
       settings["store"] = ["postgres": .object(postgres)]
     }
-    if confines { settings["jobs"] = ["confine": true] }
+    if let confinement { settings["jobs"] = ["confine": .bool(confinement)] }
     if let keptSettings { return Self.merged(.object(settings), over: .object(keptSettings)) }
     settings["runners"] = [["name": "default", "workers": "cluster"]]
     return .object(settings)

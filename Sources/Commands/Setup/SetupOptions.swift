@@ -41,7 +41,7 @@ struct SetupOptions: ParsableArguments {
   @Flag(
     inversion: .prefixedNo,
     help:
-      "Keep jobs from the node's keys and data. (default: for init, in the service's data directory or if the recovered cluster was confined; for join, as in the cluster)"
+      "Keep jobs from the node's keys and data. (default: for init, in the service's data directory or if the recovered cluster was confined; for join, as in the cluster; otherwise once a key that is not an admin's can submit)"
   )
   var confine: Bool?
 
@@ -92,12 +92,13 @@ struct SetupOptions: ParsableArguments {
       isClusterChosen: cluster != nil || all["HERO_CLUSTER_LISTEN"]?.isEmpty == false)
   }
 
-  /// Decides whether the new node confines its jobs, and warns if it should but cannot.
-  func confines(byDefault: Bool) -> Bool {
-    guard confine ?? byDefault else { return false }
+  /// Chooses the new node's `jobs.confine`, and warns if it should confine but cannot.
+  /// - Returns: `nil` for "auto".
+  func confines(byDefault: Bool) -> Bool? {
+    guard confine ?? byDefault else { return confine }
     guard let obstacle = Confinement.obstacle else { return true }
     StandardStreams.error("warning: jobs will not be confined, and can read the node's keys: \(obstacle)\n")
-    return false
+    return nil
   }
 
   /// Tells the user how to start the node.

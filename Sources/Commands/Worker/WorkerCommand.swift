@@ -43,7 +43,12 @@ struct WorkerCommand: AsyncParsableCommand {
     help: ArgumentHelp("trace, debug, info, notice, warning, error or critical. (log.level)", valueName: "level"),
     completion: .list(["trace", "debug", "info", "notice", "warning", "error", "critical"]))
   var logLevel: String?
-  @Flag(help: "Keep jobs from the worker's key, configuration and environment. (jobs.confine)") var confine = false
+  @Flag(
+    inversion: .prefixedNo,
+    help:
+      "Keep jobs from the worker's key, configuration and environment. (jobs.confine; default: if the key has another scope than worker)"
+  )
+  var confine: Bool?
 
   func validate() throws {
     guard (1...10_000).contains(concurrency) else { throw ValidationError("--concurrency must be from 1 to 10000") }
@@ -65,7 +70,7 @@ struct WorkerCommand: AsyncParsableCommand {
       file: file,
       flags: [
         FlagSetting(flag: "--log-level", path: "log.level", values: logLevel.map { [$0] } ?? []),
-        FlagSetting(flag: "--confine", path: "jobs.confine", values: confine ? ["true"] : []),
+        FlagSetting(flag: "--confine", path: "jobs.confine", values: confine.map { ["\($0)"] } ?? []),
       ],
       nodeName: worker.rawValue, dataDirectory: directory, missingSecrets: .areWarningsExceptInExecutors)
     ProcessLog.start(loaded.configuration.log)
@@ -100,7 +105,8 @@ struct WorkerCommand: AsyncParsableCommand {
       // `withheld` are the built-in executors that would bypass the isolation of the configured ones.
       let work = RemoteWorker(
         node, WorkLoop(execution, logger: logger), runner: runner, worker: worker, concurrency: concurrency,
-        executors: executors.names.filter { !executors.withheld.contains($0) }, logger: logger)
+        executors: executors.names.filter { !executors.withheld.contains($0) }, confinement: executors.automatic,
+        logger: logger)
       for signal in [SIGTERM, SIGINT] { await node.onSignal(signal) { work.assumeIsolated { $0.stop() } } }
       let result = await work.serve()
       await processes.close()

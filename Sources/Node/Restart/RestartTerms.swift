@@ -35,8 +35,10 @@ struct RestartTerms: Sendable {
     let paths = Set(configuration.privatePaths)
     let hidden = paths.filter { path in !paths.contains { path.hasPrefix("\($0)/") && !path.contains("/../") } }
     var described = JSONObject()
+    // Automatic confinement applies only to new processes, so it keeps no program from taking over.
+    let configured = executors.asConfigured
     for name in executors.names {
-      guard case .process(let executor)? = executors[name] else { continue }
+      guard case .process(let executor)? = configured[name] else { continue }
       let own = executor.configuration
       let hidesPaths = executor.isolation != .unconfined && executor.isolation != .otherUser
       described[name.rawValue] = [

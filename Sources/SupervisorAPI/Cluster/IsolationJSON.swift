@@ -34,6 +34,6 @@ extension [NodeIsolation] {
     let nodes = exposed.map(\.node.rawValue).joined(separator: ", ")
     let executors = Set(exposed.flatMap(\.exposing)).sorted().map(\.rawValue).joined(separator: ", ")
     return "this key can become an admin, because jobs (\(executors)) can read the keys of \(nodes); "
-      + "set jobs.confine and run nodes as a user other than root, or use a sandbox"
+      + "run nodes as a user other than root and without \"confine\": false, or use a sandbox"
   }
 }

@@ -48,6 +48,9 @@ struct CreatedKey: Hashable, Sendable {
     (runners ?? []).map { Tenure.subject(of: $0) } + (templates ?? []).map { Tenure.subject(of: $0) }
   }
 
+  /// Whether it can run code of its own without being an admin's. A trigger-only key runs only what others have written.
+  var isSubmitter: Bool { scopes.contains(.user) && !scopes.contains(.admin) }
+
   /// Whether it has lost all of its runners or templates.
   var isOrphaned: Bool { runners?.isEmpty == true && templates?.isEmpty != false }
 

@@ -1,3 +1,4 @@
+import Cluster
 import ExactText
 import Gossip
 import Supervisor
@@ -52,18 +53,45 @@ public final class KeyDirectory: Sendable {
   private let keys = Mutex(Keys())
   private let logins = RecordCache<Login>(Login.kind) { Login(body: $0.body) }
 
+  private let confinement: AutomaticConfinement?
+  private let submitters = Atomic(false)
+
   /// Creates an empty directory, which `learn` fills.
-  public init() {}
+  public init() { confinement = nil }
+
+  /// - Parameter confinement: starts with `hasEverHadSubmitters`.
+  package init(confinement: AutomaticConfinement?) { self.confinement = confinement }
+
+  /// Whether a key that is not an admin's could ever submit jobs, at any node.
+  package var hasEverHadSubmitters: Bool { submitters.load(ordering: .relaxed) }
+
+  /// Notes such a key, be it configured or created.
+  package func noteSubmitter() {
+    submitters.store(true, ordering: .relaxed)
+    confinement?.start()
+  }
+
+  /// Stores `hasEverHadSubmitters`. Other nodes run the jobs of a key that only this one has in its configuration, and a
+  /// key's schedules outlast its record.
+  package func publishSubmitters(in keeper: RecordKeeper) async throws(RecordsUnwritable) {
+    guard hasEverHadSubmitters else { return }
+    _ = try await keeper.change(Record.Subject(kind: .submitters, name: "cluster")) { (known, _) throws(Never) in
+      known?.isRemoved == false ? nil : .set(body: [])
+    }
+  }
 
   /// Adds or updates the key, login or tenure in a record. Ignores records of other kinds.
   public func learn(_ record: Record) {
     logins.learn(record)
     if Self.isTenure(record) { keys.withLock { $0.set(Tenure(record), of: record.subject) } }
+    if record.kind == .submitters { noteSubmitter() }
     guard record.kind == CreatedKey.kind else { return }
+    let key = CreatedKey(body: record.body)
+    if key?.isSubmitter == true { noteSubmitter() }
     keys.withLock { keys in
       keys.hasRecords = true
       keys.remove(record.name)
-      guard let name = try? KeyName(record.name.rawValue), let key = CreatedKey(body: record.body) else { return }
+      guard let name = try? KeyName(record.name.rawValue), let key else { return }
       let current = key.narrowed(by: keys.tenures)
       keys.byHash[key.hash] = Entry(name: name, key: key, isRevoked: record.isRemoved, current: current)
       keys.hashes[record.name] = key.hash

@@ -23,12 +23,19 @@ extension SupervisorAPI {
         let secret = Authenticator.makeSecret()
         var key = try params.createdKey(hash: CreatedKey.hash(of: secret))
         key.createdAt = await writers.timeOfKey(templates: key.templates ?? [], runners: key.runners ?? [])
+        let notice = key.isSubmitter ? try await checkConfinement() : nil
         try await create(name, key, by: grant)
+        if notice != nil {
+          do throws(JSONRPCError) { try await startConfinement() } catch {
+            // Nobody has the secret, and the name must be free for the next try.
+            try await revoke(name)
+            throw error
+          }
+        }
         var answer: JSONObject = ["name": .string(name.rawValue), "key": .string(secret)]
         key.describe(in: &answer)
-        if key.scopes.contains(.user), !key.scopes.contains(.admin),
-          let warning = await registry.survey.isolations().keyWarning
-        {
+        if let notice { answer["notice"] = .string(notice) }
+        if key.isSubmitter, let warning = await registry.survey.isolations().keyWarning {
           answer["warning"] = .string(warning)
         }
         return .object(answer)

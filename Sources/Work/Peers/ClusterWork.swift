@@ -56,6 +56,16 @@ package final class ClusterWork: Sendable {
       node: execution.settings.node, executors: executors.isolations.filter { !unusable.contains($0.key) })
   }
 
+  func confinement(starting starts: Bool) async throws -> ConfinementReport {
+    let automatic = execution.executors.automatic
+    if starts { automatic?.start() }
+    var report = ConfinementReport(of: execution.settings.node, automatic)
+    if report.isPending, let automatic {
+      report.unwritableDirectories = try await local.loop.blocking { automatic.unwritableDirectories() }
+    }
+    return report
+  }
+
   func stop(_ lease: WorkLease) async -> Bool { await execution.work.stop(lease) }
 
   /// Call it on the loop.

@@ -170,7 +170,7 @@ def test_a_recovered_cluster_stays_confined(nodes):
         new = Machine(source.sandbox, f"recovered{number}")
         addresses = ["--api", new.address, "--cluster", new.peers]
         new.run("cluster", "init", "--recover", source.data / "recovery.json", *addresses, *flags)
-        assert ('"confine": true' in (new.data / "node.json").read_text()) == (not flags)
+        assert json.loads((new.data / "node.json").read_text())["jobs"]["confine"] == (not flags)
 
 
 def test_an_exempt_executor_is_reported_and_open_methods_close(sandbox):
