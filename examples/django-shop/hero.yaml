@@ -43,5 +43,4 @@ schedules:
     runner: shop
     cron: "0 3 * * *"
     time_zone: Europe/Berlin
-    timeout: 1h
     command: .venv/bin/python manage.py invoice_missed_orders

@@ -1,5 +1,5 @@
 runner: words
-strict: true
+sequential: false
 
 steps:
   one: {file: count.sh, inputs: [texts/one.txt]}

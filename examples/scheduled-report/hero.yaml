@@ -10,8 +10,6 @@ templates:
   largest-files:
     description: Lists the largest installed programs.
     runner: disk-report
-    sequential: true
-    strict: true
     params:
       COUNT: {default: 10, pattern: "[1-9][0-9]*", description: How many files to list.}
     steps:

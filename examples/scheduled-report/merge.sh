@@ -1,4 +1,2 @@
-#!/bin/sh
 # Keeps the largest files of all scans.
-sort -rn scan.*/stdout > sizes
-head -n "$COUNT" sizes > "largest-$COUNT.tsv"
+sort -rn scan.*/stdout | head -n "$COUNT" > "largest-$COUNT.tsv"

@@ -1,4 +1,2 @@
-#!/bin/sh
 # Prints the size and path of the largest files in one directory.
-find "$HERO_ITEM" -type f -printf '%s\t%p\n' | sort -rn > sizes
-head -n "$COUNT" sizes
+find "$HERO_ITEM" -type f -printf '%s\t%p\n' | sort -rn | head -n "$COUNT"
