@@ -8,6 +8,9 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package let description: String
 
   package init(_ version: UInt8, _ description: String) { (self.version, self.description) = (version, description) }
+
+  /// The defaults that are written into new jobs and definitions, and that 0.6.0 would ignore.
+  package static let newDefaults = ClusterFeature(10, "the set of defaults of 0.7.0")
 }
 
 extension MemberProfile {

@@ -38,7 +38,7 @@ struct ExportHeader: Hashable {
   static let format = "hero-supervisor-export"
   /// Readers ignore the members and job options that they do not know, so raise this whenever one is added.
   /// docs/reference/formats.md lists what each version adds.
-  static let version: Int64 = 5
+  static let version: Int64 = 6
 
   /// When the export started.
   let createdAt: Timestamp

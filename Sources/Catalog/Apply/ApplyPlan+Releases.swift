@@ -1,4 +1,5 @@
 import ExactText
+import Gossip
 import JSONRPC
 import JobModel
 
@@ -15,14 +16,27 @@ extension ApplyPlan {
   package var deployments: [JSON] { releases.unfinished(commits: !defersRest) }
 
   /// Writes the releases. The runners must exist by then.
-  package func makeReleases() async throws { try await releases.make(at: host, commits: !defersRest) }
+  package func makeReleases() async throws {
+    if releases.storesDefaults { try await writers.records.require(.newDefaults, of: host) }
+    try await releases.make(at: host, commits: !defersRest)
+  }
+
+  /// Gives new commands the defaults. Code that is already stored keeps what it has.
+  private func withDefaults(_ release: Release, over known: Deployment) async throws -> Release {
+    guard var code = release.code, code.prepare != nil || code.beforeUpdate != nil else { return release }
+    if code.rules.strict == nil, try await writers.records.mayAdopt(.newDefaults, of: host) {
+      (code.rules.errexit, code.rules.grace) = (true, true)
+    }
+    let stored = [known.current.code, known.next?.release.code].first { $0 == code }
+    return Release(code: stored ?? code, variables: release.variables)
+  }
 
   mutating func planRelease(of value: RunnerDefinition, isNew: Bool) async throws {
     let runner = value.runner
     var known = (isNew ? nil : host.catalog.deployments[runner]) ?? Deployment(of: runner)
     // This node may not have heard of the latest step yet.
     if request.tokens?[runner] != nil, !isNew { known = try await host.changeDeployment(of: runner) { _ in } }
-    try releases.add(value.release, over: known, tokens: request.tokens)
+    try releases.add(await withDefaults(value.release, over: known), over: known, tokens: request.tokens)
     guard releases.changes(runner) else { return }
     try writers.releases.authorize(runner, access)
     guard !continuesDeployment, let reason = writers.releases.missingSecret(of: value.release, runner) else { return }

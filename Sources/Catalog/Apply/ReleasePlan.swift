@@ -26,6 +26,8 @@ package struct ReleasePlan: Sendable {
   /// Whether the changes that follow the services must wait.
   var isWaiting: Bool { actions.keys.contains(where: isWaiting(for:)) }
 
+  var storesDefaults: Bool { actions.keys.contains { wanted[$0]?.code?.rules.errexit == true } }
+
   func changes(_ runner: RunnerName) -> Bool { actions[runner] != nil }
 
   private func isWaiting(for runner: RunnerName) -> Bool {

@@ -77,7 +77,7 @@ package struct JobField: Sendable {
     JobField(name: "after", contexts: [.step]).option(\.after, Params.jobIDs) { JSON(strings: $0.map(\.rawValue)) },
     JobField(name: "on_failure", contexts: [.step], traits: [.keepsResult])
       .option(\.onFailure, Params.dependencyPolicy) { .string($0.rawValue) },
-    JobField(name: "strict").rule(\.rules.isStrict),
+    JobField(name: "strict", form: .flag).option(\.rules.strict, Params.statedRule) { $0.map { .bool($0) } },
     JobField(name: "always", contexts: [.step]).rule(\.rules.always),
     JobField(name: "allow_failure", contexts: [.step]).rule(\.rules.allowsFailure),
     JobField(name: "wait_for").option(\.waitFor, Params.waitFor) { $0.map { .string($0.rawValue) } },

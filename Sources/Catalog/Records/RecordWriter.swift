@@ -55,6 +55,20 @@ package struct RecordWriter: Sendable {
     }
   }
 
+  /// Like `require`, for a feature that work can do without: returns false while a member lacks it.
+  package func adopts(_ feature: ClusterFeature, of host: any CatalogHost) async throws(SupervisorError) -> Bool {
+    guard try await mayAdopt(feature, of: host) else { return false }
+    try await require(feature, of: host)
+    return true
+  }
+
+  /// What `adopts` would return, for a plan. It changes nothing.
+  package func mayAdopt(_ feature: ClusterFeature, of host: any CatalogHost) async throws(SupervisorError) -> Bool {
+    guard let keeper, await keeper.protocolFloor < feature.version else { return true }
+    try host.requireJoined()
+    return try await host.members(lacking: feature).isEmpty
+  }
+
   /// Removes those of the records that exist.
   package func remove(_ kinds: [RecordKind], each names: [ExactText]) async throws(JSONRPCError) {
     try await change(kinds, each: names) { (_, known, _) throws(JSONRPCError) in

@@ -149,12 +149,12 @@ extension Deployment {
   }
 
   package var body: [UInt8] {
-    var object: JSONObject = ["current": .object(current.members)]
-    if let previous { object["previous"] = .object(previous.members) }
+    var object: JSONObject = ["current": .object(current.storedMembers)]
+    if let previous { object["previous"] = .object(previous.storedMembers) }
     if let changedAt { object["changed_at"] = .int(changedAt.milliseconds) }
     if let next {
       var stored: JSONObject = [
-        "release": .object(next.release.members), "token": .string(next.token), "step": .string(next.step.name),
+        "release": .object(next.release.storedMembers), "token": .string(next.token), "step": .string(next.step.name),
       ]
       if let migration = next.migration { stored["migration"] = .string(migration.rawValue) }
       object["next"] = .object(stored)

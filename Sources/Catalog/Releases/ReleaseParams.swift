@@ -26,7 +26,7 @@ extension RunnerVariables {
 }
 
 extension RunnerCode {
-  static let fields = ["id", "prepare", "before_update", "executor", "timeout"] + RunnerVariables.fields
+  static let fields = ["id", "prepare", "before_update", "executor", "timeout", "strict"] + RunnerVariables.fields
 
   fileprivate init(_ params: Params, of runner: RunnerName) throws(JSONRPCError) {
     func command(_ field: String) throws(JSONRPCError) -> String? {
@@ -39,6 +39,7 @@ extension RunnerCode {
       variables: try RunnerVariables(params), executor: try params.optionalName("executor") ?? .shell)
     beforeUpdate = try command("before_update")
     if let seconds = try params.seconds("timeout", in: 1...Job.maximumTimeoutSeconds) { timeoutSeconds = seconds }
+    if try !params.bool("strict", default: true) { rules.strict = false }
   }
 }
 
@@ -54,12 +55,17 @@ extension Release {
 
   init?(stored: JSON?, of runner: RunnerName) {
     guard let fields = stored?.objectValue, let release = try? Release(Params(fields), of: runner) else { return nil }
-    self = release
+    var code = release.code
+    if let text = fields["code_rules"]?.stringValue { code?.rules = StepRules(text: text) }
+    self.init(code: code, variables: release.variables)
   }
 
   /// Applies the rules for new releases, which must not keep a stored one from loading.
   func validate(_ params: Params) throws(JSONRPCError) {
     if params.optional("code") != nil { try params.params("code").refuseOthers(than: RunnerCode.fields) }
+    if params.optional("code") != nil, code?.rules.strict == nil {
+      for field in ["prepare", "before_update"] { try params.params("code").checkScript(field) }
+    }
     if code?.executor == .echo { throw params.invalid("code.executor", expected: "an executor that starts a process") }
     let size = JSON.object(members).serialized().count
     guard size <= Self.maximumBytes else {

@@ -70,7 +70,8 @@ extension RunnerWriter: DefinitionWriter {
       present?.overrides.inherited ?? defaults(for: value.runner, queue: value.queue, among: planned))
     try await plan.planRelease(of: value, isNew: present == nil)
     // Only the first call of a deployment reports the new release.
-    let release = plan.continuesDeployment ? present?.release ?? value.release : value.release
+    let wanted = plan.releases.wanted[value.runner] ?? value.release
+    let release = plan.continuesDeployment ? present?.release ?? wanted : wanted
     guard let limit = await limit(for: plan.access) else {
       return RunnerDefinition(runner: value.runner, queue: value.queue, overrides: overrides, release: release)
     }

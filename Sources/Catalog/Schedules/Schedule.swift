@@ -87,7 +87,14 @@ public struct Schedule: Hashable, Sendable {
   package func repeats(_ present: Schedule) -> Bool {
     var next = following(present)
     next.hasDefaultOverlap = present.hasDefaultOverlap
-    return next.bound(to: nil) == present.bound(to: nil)
+    return next.bound(to: nil) == present.bound(to: nil) && !job.contradictsDefaults(of: present.job)
+  }
+
+  /// The schedule as it is stored while a member would ignore the defaults.
+  var withoutDefaults: Schedule {
+    var schedule = self
+    schedule.job = job.withoutDefaults
+    return schedule
   }
 
   func created(at time: Int64) -> Schedule {

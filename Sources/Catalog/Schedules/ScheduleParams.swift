@@ -144,7 +144,7 @@ extension Params {
     var job = object.withJobDefaults(caller: Schedule.caller(of: name))
     if optional("runner") == nil { job["runner"] = .string((runner ?? .fallback).rawValue) }
     job["id"] = .string(name.rawValue)
-    return try Params(job, path: path).asJob()
+    return try Params(job, path: path).asJob(defaults: true)
   }
 }
 
@@ -186,6 +186,6 @@ extension Schedule: Definition {
       "context_id": .string(job.contextID),
       "env_vars": JSON.environment(job.environment),
     ]
-    return .object(JSONObject(members: shown.members + (job.options?.members ?? [])))
+    return .object(JSONObject(members: shown.members + job.statedOptions.members))
   }
 }

@@ -101,7 +101,7 @@ extension Job {
       environment[VariableName(trusted: name)] = value.stringValue
     }
     var options = JobOptions(text: nil, attachments: JobAttachments { json[$0] }) ?? .plain
-    options.rules.isStrict = json["strict"] == .bool(true)
+    options.rules = StepRules(text: text("rules") ?? (json["strict"] == .bool(true) ? "strict" : ""))
     options.directory = text("directory")
     options.waitFor = text("wait_for").flatMap { WaitFor(rawValue: $0) }
     self.init(

@@ -48,7 +48,9 @@ extension Job {
 
   /// A hash of the fields that `==` compares.
   fileprivate var fingerprint: UInt64 {
-    let untraced = options?.identifying
+    var untraced = options?.identifying
+    // The previous release hashes `main` too, and both must reach the same decision.
+    untraced?.waitFor = options?.waitFor
     let attached = untraced?.rareAttachments.value?.columns.map { $0 ?? "" } ?? []
     let variables = environment.map { "\($0.key.rawValue)=\($0.value)" }
     let names = [id.rawValue, callerID, contextID, runner.rawValue, executor.rawValue]

@@ -99,12 +99,13 @@ extension JobOptions {
     if let attachments { self.attachments = attachments }
   }
 
-  /// The options without what describes the call: its trace, the size of its array, the runners of its key, and the
-  /// times of its files.
+  /// The options without what describes the call: its trace, the size of its array, the runners of its key, the
+  /// times of its files, and the defaults.
   var identifying: JobOptions {
     var options = self
     (options.trace, options.arraySize) = (nil, nil)
     options.submittedTimeout = .none
+    options.forgetDefaults()
     if var given = rareAttachments.value {
       given.inputRunners = nil
       (given.stdin, given.inputs) = (given.stdin.map(FileSet.contentID), given.inputs.map(FileSet.contentID))

@@ -31,7 +31,7 @@ public struct JobOptions: Hashable, Sendable {
   /// What happens if a job in `after` does not succeed.
   public var onFailure = DependencyPolicy.fail
   package var rules = StepRules()
-  /// Without it, processes that outlive the main one are killed, and a note names them.
+  /// Without it, `StepRules.grace` decides about the processes that outlive the main one.
   package var waitFor: WaitFor?
   /// The number of members that its array had when it was submitted.
   package var arraySize: Int32?

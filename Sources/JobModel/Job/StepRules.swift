@@ -2,26 +2,48 @@ import ExactText
 
 /// How a job treats its own failure, and those of the jobs before it.
 package struct StepRules: Hashable, Sendable {
-  /// Its shell script ends at the first failed command.
-  package var isStrict = false
+  /// The field `strict`, if it was stated. True also applies to a script whose `#!` line names a shell.
+  package var strict: Bool?
   /// It is told how its dependencies ended, and a stop of its run spares it.
   package var always = false
   /// It completes even if its last attempt fails.
   package var allowsFailure = false
+  /// A default: a script without a `#!` line runs under strict bash, and one with such a line needs its interpreter.
+  package var errexit = false
+  /// A default: the processes that outlive the main one get time to end, and fail the job if they do not.
+  package var grace = false
+
+  package init() {}
+
+  package var isStrict: Bool { strict == true }
 }
 
 extension StepRules {
   /// The value in `JobOptions.text`.
-  var text: String {
-    [(isStrict, "strict"), (always, "always"), (allowsFailure, "allow_failure")].filter(\.0).map(\.1)
-      .joined(separator: ",")
+  package var text: String {
+    var text = ""
+    func add(_ word: String, if isSet: Bool) { if isSet { text += text.isEmpty ? word : "," + word } }
+    add("strict", if: strict == true)
+    add("lenient", if: strict == false)
+    add("always", if: always)
+    add("allow_failure", if: allowsFailure)
+    add("errexit", if: errexit)
+    add("grace", if: grace)
+    return text
   }
 
-  init(text: String) {
-    let names = text.fields(separatedBy: ",")
-    self.init(
-      isStrict: names.containsExactly("strict"), always: names.containsExactly("always"),
-      allowsFailure: names.containsExactly("allow_failure"))
+  package init(text: String) {
+    for word in text.fields(separatedBy: ",") {
+      switch ExactText(word) {
+      case "strict": strict = true
+      case "lenient": strict = false
+      case "always": always = true
+      case "allow_failure": allowsFailure = true
+      case "errexit": errexit = true
+      case "grace": grace = true
+      default: break
+      }
+    }
   }
 }
 

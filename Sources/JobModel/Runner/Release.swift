@@ -56,6 +56,16 @@ package struct RunnerCode: Hashable, Sendable {
   package var beforeUpdate: String?
   /// The time limit of each of the two commands.
   package var timeoutSeconds = Self.defaultTimeoutSeconds
+  /// The field `strict`, if it is false, and the defaults of the two commands. The tree does not depend on them.
+  package var rules = StepRules()
+
+  /// Code that an earlier release has stored equals its repetition, so that an upgrade alone deploys nothing.
+  package static func == (a: Self, b: Self) -> Bool {
+    a.tree == b.tree && a.beforeUpdate == b.beforeUpdate && a.timeoutSeconds == b.timeoutSeconds
+      && !a.rules.contradicts(b.rules)
+  }
+
+  package func hash(into hasher: inout Hasher) { hasher.combine(tree) }
 
   package init(
     of runner: RunnerName, files: String?, prepare: String? = nil, variables: RunnerVariables = RunnerVariables(),
@@ -77,6 +87,7 @@ package struct RunnerCode: Hashable, Sendable {
     for (field, value) in variables.members.members { object[field] = value }
     object["executor"] = .string(executor.rawValue)
     object["timeout"] = .double(timeoutSeconds)
+    if rules.strict == false { object["strict"] = false }
     return .object(object)
   }
 }
@@ -102,6 +113,13 @@ package struct Release: Hashable, Sendable {
   package var members: JSONObject {
     var object = variables.members
     if let code { object["code"] = code.json }
+    return object
+  }
+
+  /// `members`, with the defaults of its code.
+  package var storedMembers: JSONObject {
+    var object = members
+    if let code, code.rules.errexit { object["code_rules"] = .string(code.rules.text) }
     return object
   }
 

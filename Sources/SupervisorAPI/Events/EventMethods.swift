@@ -139,7 +139,7 @@ extension JSON {
     var members = ListedField.standard.compactMap { field in
       job(details.record, field).map { (key: field.rawValue, value: $0) }
     }
-    members += details.record.job.options?.members ?? []
+    members += details.record.job.statedOptions.members
     if let run = job(details.record, .run) { members.append((key: "run", value: run)) }
     members.append((key: "node", value: .string(details.node.rawValue)))
     if details.record.status.isFinal, let cause = details.history.lastTransition?.cause {

@@ -185,8 +185,12 @@ extension JSON {
   fileprivate static func leased(_ record: JobRecord) -> JSON {
     let plain = job(record)
     let waitFor = record.job.options?.waitFor
-    guard !record.job.features.isEmpty || waitFor != nil, var object = plain.objectValue else { return plain }
-    if record.job.rules.isStrict { object["strict"] = true }
+    guard !record.job.features.isEmpty || waitFor != nil || record.job.hasDefaults, var object = plain.objectValue
+    else { return plain }
+    let rules = record.job.rules
+    if record.job.hasDefaults { object["rules"] = .string(rules.text) }
+    // A worker of the previous release ignores `rules`.
+    if rules.isStrict || rules.errexit && !record.job.payload.utf8.starts(with: "#!".utf8) { object["strict"] = true }
     if let waitFor { object["wait_for"] = .string(waitFor.rawValue) }
     if let directory = record.job.options?.directory { object["directory"] = .string(directory) }
     return .object(JSONObject(members: object.members + record.job.attachments.members))

@@ -88,7 +88,7 @@ struct ExportBytesTests {
     let store = StoreIdentity(kind: .sqlite, instance: "i")
     try isWritten(
       .header(ExportHeader(createdAt: Timestamp(milliseconds: 1), store: store)),
-      #"{"format":"hero-supervisor-export","version":5,"created_at":"1970-01-01T00:00:00.001Z","#
+      #"{"format":"hero-supervisor-export","version":6,"created_at":"1970-01-01T00:00:00.001Z","#
         + #""program":"\#(Program.version)","store":{"kind":"sqlite","instance":"i"}}"#)
   }
 }
