@@ -123,6 +123,8 @@ let package = Package(
       ]),
     // Bytewise string comparison, used for all untrusted text.
     .target(name: "ExactText", swiftSettings: swift + hot),
+    // Parses shell scripts, and prepares them for strict bash.
+    .target(name: "Shell", swiftSettings: swift + hot),
 
     .target(
       name: "EventLoop",
@@ -163,7 +165,7 @@ let package = Package(
     .target(
       name: "Execution",
       dependencies: [
-        "CDirectories", "CSeccomp", "EventLoop", "ExactText", "JobFiles", "JobModel", "Wire",
+        "CDirectories", "CSeccomp", "EventLoop", "ExactText", "JobFiles", "JobModel", "Shell", "Wire",
         .product(name: "DequeModule", package: "swift-collections"),
         .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: swift),
@@ -180,8 +182,7 @@ let package = Package(
       name: "Catalog",
       dependencies: [
         "CPattern", "CTimeZone", "Cluster", "EventLoop", "ExactText", "Gossip", "JobFiles", "JobModel", "JSONRPC",
-        "TLS",
-        "Terminal",
+        "Shell", "TLS", "Terminal",
         .product(name: "HeapModule", package: "swift-collections"),
       ], swiftSettings: compact),
     // The layers of a node, lowest first. This one holds a node's runners and knows no peers.
@@ -357,7 +358,7 @@ let package = Package(
       swiftSettings: tests),
     .testTarget(
       name: "CatalogTests",
-      dependencies: ["Catalog", "Cluster", "EventLoop", "Gossip", "JobFixtures", "JobModel", "TestKit"],
+      dependencies: ["Catalog", "Cluster", "EventLoop", "Gossip", "JobFixtures", "JobModel", "Shell", "TestKit"],
       exclude: ["Fixtures"], swiftSettings: tests),
     .testTarget(
       name: "SupervisorTests",

@@ -164,7 +164,10 @@ package actor ReleaseControl: NodeActor {
     // A failure ends the deployment. The loss of a node still repeats the job.
     options.retry.conditions = []
     var script = code.beforeUpdate ?? ""
-    if local.execution.executors.runsShellScripts(code.executor), !script.hasPrefix("#!") {
+    options.rules = code.rules
+    let executors = local.execution.executors
+    let isStrict = code.rules.errexit && executors.hasDefaultShell(code.executor)
+    if !isStrict, executors.runsShellScripts(code.executor), !script.hasPrefix("#!") {
       script = "set -e; " + script
     }
     let job = Job(

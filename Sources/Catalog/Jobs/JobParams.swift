@@ -2,17 +2,20 @@ import EventLoop
 import ExactText
 import JSONRPC
 import JobModel
+import Shell
 
 extension Params {
   /// Parses the field `job`. All ten fields of the schema are required, although the node sets the timestamps itself.
-  /// Our extensions (`JobOptions`) are optional.
+  /// Our extensions (`JobOptions`) are optional, and so is the field `defaults` beside it.
   package func job() throws(JSONRPCError) -> Job {
     let job = try params("job")
-    return try Params(job.object.withEmptyMappings(), path: job.path).asJob()
+    return try Params(job.object.withEmptyMappings(), path: job.path)
+      .asJob(defaults: try bool("defaults", default: false))
   }
 
   /// Parses this object as a job.
-  package func asJob() throws(JSONRPCError) -> Job {
+  /// - Parameter defaults: whether it gets the defaults of new work. Store those only if `RecordWriter.adopts` them.
+  package func asJob(defaults: Bool = false) throws(JSONRPCError) -> Job {
     _ = try string("created_at")
     _ = try string("updated_at")
     let executor: ExecutorName = try name("executor")
@@ -20,8 +23,25 @@ extension Params {
       id: try name("id"), callerID: try stringWithoutNUL("caller_id"), contextID: try stringWithoutNUL("context_id"),
       payload: try payload(for: executor), runner: try name("runner"), executor: executor,
       timeoutSeconds: try timeout(), environment: try environment(),
-      // The contract's fields are all required, so an object of that size has no others.
-      options: object.count > JobField.contract.count ? try jobOptions() : nil)
+      options: try options(addingDefaultsOf: defaults ? executor : nil))
+  }
+
+  private func options(addingDefaultsOf executor: ExecutorName?) throws(JSONRPCError) -> JobOptions? {
+    // The contract's fields are all required, so an object of that size has no others.
+    let stated = object.count > JobField.contract.count ? try jobOptions() : nil
+    guard let executor else { return stated }
+    var options = stated ?? .plain
+    options.addDefaults(for: executor)
+    if options.rules.errexit { try checkScript("payload") }
+    return options
+  }
+
+  /// Refuses a script for strict bash that would not do what it appears to.
+  func checkScript(_ name: String) throws(JSONRPCError) {
+    guard let script = optional(name)?.stringValue, !script.utf8.starts(with: "#!".utf8),
+      let reason = StrictScript.refusal(of: script)
+    else { return }
+    throw .invalidField(field(name), reason)
   }
 
   /// The optional fields of a job.

@@ -2,6 +2,7 @@ import ExactText
 import JSONRPC
 import JobFiles
 import JobModel
+import Shell
 
 /// Finds what would make a job's script do something else than it appears to, without making it fail.
 package enum ScriptWarnings {
@@ -18,13 +19,12 @@ package enum ScriptWarnings {
   package static func about(_ job: JSONObject, inputs: [String] = [], hasCode: (JSONObject) -> Bool = { _ in false })
     -> [String]
   {
-    [escapedEcho(in: job), unintendedBackground(in: job), fileOutsideWorkspace(in: job, inputs: inputs, hasCode)]
-      .compactMap(\.self)
+    [unintendedBackground(in: job), fileOutsideWorkspace(in: job, inputs: inputs, hasCode)].compactMap(\.self)
   }
 
   package static func about(_ job: Job) -> [String] {
-    guard job.rules.isStrict || job.options?.directory != nil || mayStartBackground(job.payload) else { return [] }
-    var fields = JSONObject(members: job.options?.members ?? [])
+    guard job.options?.directory != nil || mayStartBackground(job.payload) else { return [] }
+    var fields = JSONObject(members: job.statedOptions.members)
     fields["executor"] = .string(job.executor.rawValue)
     fields["payload"] = .string(job.payload)
     return about(fields)
@@ -50,39 +50,22 @@ package enum ScriptWarnings {
     }
   }
 
-  /// The `echo` of dash replaces escapes such as `\t`, and that of bash does not.
-  private static func escapedEcho(in job: JSONObject) -> String? {
-    let backslash = UInt8(ascii: "\\")
-    guard job["strict"] == .bool(true), let script = job["payload"]?.stringValue, script.utf8.contains(backslash),
-      !(script.utf8.starts(with: "#!".utf8) && script.utf8.prefix { $0 != UInt8(ascii: "\n") }.contains("bash".utf8)),
-      !script.utf8.contains("xpg_echo".utf8)
-    else { return nil }
-    for command in ShellCommands(script).all where command[0].elementsEqual("echo".utf8) {
-      let options = command.dropFirst().prefix { $0.first == UInt8(ascii: "-") && $0.count <= 4 }
-      if options.joined().contains(where: { "eE".utf8.contains($0) }) { continue }
-      for word in command.dropFirst() {
-        let escape = zip(word, word.dropFirst()).first { $0 == backslash && "abcefnrtv0\\".utf8.contains($1) }
-        guard let letter = escape?.1 else { continue }
-        return "strict runs the script with bash, whose echo prints \\\(Unicode.Scalar(letter)) literally; use printf"
-      }
-    }
-    return nil
-  }
-
   /// An `&` that starts a command in the background, although it looks like a part of a redirection or a URL.
   private static func unintendedBackground(in job: JSONObject) -> String? {
     guard (job["executor"]?.stringValue ?? "shell").isExactly("shell"), let whole = job["payload"]?.stringValue,
       mayStartBackground(whole)
     else { return nil }
     let script = String(decoding: whole.utf8.prefix(backgroundSearchBytes), as: UTF8.self)
-    let shell = interpreter(of: script)
+    let shell = interpreter(of: script) ?? (job["strict"] == .bool(false) ? "sh" : "bash")
     guard ["sh", "dash", "bash"].containsExactly(shell) else { return nil }
     let commands = ShellCommands(script)
     if let written = commands.combinedRedirection, !shell.isExactly("bash"), job["strict"] != .bool(true) {
       return "sh reads \(written) as &, so the command before it runs in the background and its output is not "
         + "redirected; write \(written.dropFirst())FILE 2>&1, or begin the script with #!/bin/bash"
     }
-    guard commands.hasUnquotedQuery else { return nil }
+    let isRefused =
+      interpreter(of: script) == nil && job["strict"] != .bool(false) && StrictScript.refusal(of: script) != nil
+    guard commands.unquotedQuery != nil, !isRefused else { return nil }
     return "an unquoted & cuts a URL short and runs its command in the background; put the URL in quotes"
   }
 
@@ -100,8 +83,8 @@ package enum ScriptWarnings {
   }
 
   /// The name of the program that a script's `#!` line starts, also through `env`.
-  private static func interpreter(of script: String) -> String {
-    guard script.utf8.starts(with: "#!".utf8) else { return "sh" }
+  private static func interpreter(of script: String) -> String? {
+    guard script.utf8.starts(with: "#!".utf8) else { return nil }
     let line = script.utf8.dropFirst(2).prefix(256).prefix { $0 != UInt8(ascii: "\n") }
     let names = line.split { $0 <= UInt8(ascii: " ") }
       .filter { $0.first != UInt8(ascii: "-") && !$0.contains(UInt8(ascii: "=")) }

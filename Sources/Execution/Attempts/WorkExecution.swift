@@ -68,7 +68,7 @@ public actor WorkExecution {
     }
     let workspace = Workspace(in: workspaces, for: executor, groups)
     let making = Task(executorPreference: loop) {
-      let payload = await source.expectedPayload()
+      let payload = await source.expectedJob().map(executor.script)
       return await Result.of { () async throws(UVError) in
         try await workspace.make(expecting: payload, declaredMemory: attempt.resources?.memoryBytes)
       }
@@ -91,7 +91,7 @@ public actor WorkExecution {
     var files: Result<WorkspaceFiles, InputFailure>?
     do throws(UVError) {
       group = try await making.value.get()
-      let payloadFile = try await workspace.write(payload: assignment.job.payload)
+      let payloadFile = try await workspace.write(payload: executor.script(of: assignment.job))
       if assignment.job.features.contains(.files) {
         files = await stage(assignment, attempt, in: workspace, executor)
       }
@@ -249,7 +249,7 @@ public actor WorkExecution {
       wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
       groupBoundsProcesses: groups?.boundsProcesses ?? false)
     trees.grant(job.codeTree, to: &order)
-    order.leftovers = job.options?.waitFor == .all ? .wait : .report
+    order.leftovers = job.options?.waitFor == .all ? .wait : job.rules.grace ? .grace : .report
     // If this process is paused before the spawn, the job may be running elsewhere by the time it resumes.
     let leaseEnd = attempt.deadline
     order.deadline = processes.assumeIsolated { $0.deadlineMilliseconds(orEarlier: leaseEnd) }

@@ -73,7 +73,7 @@ package actor WorkLoop {
     if first.end <= .now { await renew(lease, at: source) }
     guard let term = terms[lease] ?? (isKept ? first : nil) else { return }
     let renewer = DelayedTask(after: term.renewal - .now, on: loop) { await self.keepRenewing(lease, at: source) }
-    let retrying = Retrying(base: source, payload: job.payload, lease: lease, work: self)
+    let retrying = Retrying(base: source, job: job, lease: lease, work: self)
     if isKept || declinedAt == nil && term.lapsedAt == nil && !isFenced && requestedAt >= fenceEnd ?? requestedAt {
       await execution.run(job, by: lease, until: term.guardDeadline, from: retrying, holding: resources)
     } else {
@@ -238,12 +238,12 @@ package actor WorkLoop {
 
   private struct Retrying: WorkSource {
     let base: any WorkSource
-    let payload: String
+    let job: Job
     let lease: WorkLease
     let work: WorkLoop
 
     func fetch() async -> Assignment? { await base.fetch() }
-    func expectedPayload() async -> String? { payload }
+    func expectedJob() async -> Job? { job }
     var lapseReason: String { base.lapseReason }
     func noteLaunch(after time: Duration) { base.noteLaunch(after: time) }
 

@@ -4,8 +4,8 @@ import JobModel
 package protocol WorkSource: Sendable {
   /// Returns the job once its start is on disk; `nil` if it is not to run after all.
   func fetch() async -> Assignment?
-  /// The payload that `fetch` is likely to return, if that is cheap to find out before the start is on disk.
-  func expectedPayload() async -> String?
+  /// The job that `fetch` is likely to return, if that is cheap to find out before the start is on disk.
+  func expectedJob() async -> Job?
   /// Extends the lease.
   func renew(within time: Duration) async throws(WorkSourceError) -> RenewalState
   /// Whether a stop request arrives only as the response to a renewal.
@@ -27,7 +27,7 @@ package protocol WorkSource: Sendable {
 }
 
 extension WorkSource {
-  package func expectedPayload() async -> String? { nil }
+  package func expectedJob() async -> Job? { nil }
   package var pollsForStops: Bool { false }
   package var lapseReason: String { "its lease is over" }
   package func freeSlot() async {}

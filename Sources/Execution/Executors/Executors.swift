@@ -1,6 +1,7 @@
 import ExactText
 import Glibc
 import JobModel
+import Shell
 
 /// How one kind of payload is run.
 public enum Executor: Sendable {
@@ -101,13 +102,18 @@ public struct ProcessExecutor: Sendable {
   }
 
   /// Program and arguments for one job.
-  func command(for job: Job, payloadFile: String?) -> [String] {
+  /// - Parameter script: `strictScript(of: job)`.
+  func command(for job: Job, payloadFile: String?, script: StrictScript? = nil) -> [String] {
+    if let script { return bash(for: script, job.rules) + [payloadFile ?? ""] + job.attachments.arguments }
     if job.rules.isStrict {
       return StrictShell(script: job.payload, configuration).command(file: payloadFile ?? "")
         + job.attachments.arguments
     }
     if let payloadFile, configuration.honoursShebang, let shebang = Shebang(script: job.payload) {
-      return shebang.command(file: payloadFile) + job.attachments.arguments
+      // Only a job without the defaults falls back to /bin/sh, so any other can leave the search to env(1).
+      let isDirect = sees(shebang.words[0]) && (job.rules.errexit || shebang.program.isExactly(shebang.words[0]))
+      let command = isDirect ? shebang.words + [payloadFile] : shebang.command(file: payloadFile, job.rules)
+      return command + job.attachments.arguments
     }
     return configuration.command.map { word in
       switch configuration.payload {
@@ -134,7 +140,10 @@ public struct ProcessExecutor: Sendable {
     by launcher: Launcher,
     groupBoundsProcesses: Bool = false
   ) -> LaunchOrder {
-    var order = LaunchOrder(command: command(for: job, payloadFile: payloadFile), environment: environment)
+    let script = strictScript(of: job)
+    var order = LaunchOrder(
+      command: command(for: job, payloadFile: payloadFile, script: script), environment: environment)
+    if let variable = script?.variable { order.environment.append(variable) }
     if let account, runsAsOtherUser { order.identity = (account.uid, account.gid) }
     order.forbidsNewPrivileges =
       isSandboxed || confinement != nil || !(configuration.allowsNewPrivileges ?? !runsAsOtherUser)
@@ -165,7 +174,10 @@ public struct InvalidExecutor: Error, Hashable, Sendable {
 
 /// All executors of a node, by name: the built-in ones and those of the configuration, which may replace them.
 public struct Executors: Sendable {
-  private let table: [ExecutorName: Executor]
+  private let ownTable: [ExecutorName: Executor]
+  /// Set for `jobs.confine: "auto"`.
+  package var automatic: AutomaticConfinement?
+  private var table: [ExecutorName: Executor] { automatic?.active?.ownTable ?? ownTable }
   /// The executors that run jobs as a user other than the node's.
   public let ofOtherUsers: [ExecutorName]
   /// The executors that isolate jobs, by another user or by a sandbox.
@@ -205,7 +217,7 @@ public struct Executors: Sendable {
       if process.runsAsOtherUser || process.isSandboxed { isolating.append(configuration.name) }
     }
     withheld = isolating.isEmpty ? [] : Self.builtIn.map(\.name).filter { !configured.map(\.name).contains($0) }
-    self.table = table
+    ownTable = table
     self.ofOtherUsers = ofOtherUsers
     self.isolating = isolating
     allowedByDefault = withheld.isEmpty ? nil : Set(table.keys).subtracting(withheld)

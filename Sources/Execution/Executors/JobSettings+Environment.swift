@@ -31,7 +31,7 @@ extension JobSettings {
       let declared = ofImage.filter { job.environment[$0] != nil || secrets[$0] != nil }.map(\.rawValue)
       variables["HERO_DECLARED"] = declared.isEmpty ? nil : declared.joined(separator: " ")
       variables["HERO_EXECUTOR_HOME"] = environment(of: executor, in: workspace)["HOME"]
-      variables["HERO_WAIT_FOR"] = job.options?.waitFor?.rawValue
+      variables["HERO_WAIT_FOR"] = job.options?.waitFor?.rawValue ?? (job.rules.grace ? "grace" : nil)
     }
     variables["HERO_JOB_ID"] = job.id.rawValue
     variables["HERO_RUNNER"] = runner.rawValue

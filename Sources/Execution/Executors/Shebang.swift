@@ -1,4 +1,5 @@
 import ExactText
+import JobModel
 
 /// The `#!` line of a shell job. The interpreter gets the script's path as an argument, so the script need not be
 /// executable and may lie on a `noexec` mount.
@@ -27,12 +28,19 @@ struct Shebang: Equatable {
 
   /// Returns the command that runs a script file. The lookup happens inside the job, with its `PATH` and sandbox.
   /// The script's arguments follow it.
-  func command(file: String) -> [String] {
-    ["/bin/sh", "-c", Self.dispatch, "sh", program, "\(words.count + 2)"] + words + [file]
+  func command(file: String, _ rules: StepRules) -> [String] {
+    [
+      "/bin/sh", "-c", Self.lookup + (rules.errexit ? Self.failure : Self.fallback), "sh", program,
+      "\(words.count + 2)",
+    ] + words + [file]
   }
 
-  private static let dispatch = """
-    if command -v -- "$1" >/dev/null; then shift 2; exec "$@"; fi
+  private static let lookup = #"if command -v -- "$1" >/dev/null; then shift 2; exec "$@"; fi; "#
+  private static let failure = """
+    printf 'interpreter %s not found; install it, or correct the #! line\\n' "$1" >&2
+    exit 127
+    """
+  private static let fallback = """
     printf 'warning: interpreter %s not found; running the script with /bin/sh\\n' "$1" >&2
     shift "$2"; exec /bin/sh "$@"
     """

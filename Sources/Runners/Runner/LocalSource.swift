@@ -13,10 +13,10 @@ final class LocalSource: WorkSource {
   func finish(_ report: AttemptReport) async { await runner.finish(ticket.id, report) }
   func noteRunning(_ pid: Int32) async { await runner.recordProcess(pid, of: ticket.id) }
 
-  func expectedPayload() async -> String? {
+  func expectedJob() async -> Job? {
     // A local store loads the record for the start anyway. Any other would need a further query.
     guard !runner.store.isRemote else { return nil }
-    return try? await runner.store.record(ticket.id).job.payload
+    return try? await runner.store.record(ticket.id).job
   }
 
   func keep(_ pieces: [OutputPiece]) async throws(WorkSourceError) {

@@ -4,29 +4,19 @@ import Testing
 
 struct ScriptWarningsTests {
   @Test(arguments: [
-    (#"echo "id\tname""#, true), ("#!/bin/sh\n" + #"if true; then echo >&2 -n 'a\n'; fi"#, true),
-    (#"x="$(echo a\\tb)""#, true), ("cat <<-'END'\n\tit's\n\tEND\n" + #"echo "$(date)\n""#, true),
-    ("#!/usr/bin/env bash\n" + #"echo "a\n""#, false), (#"echo -ne "a\n"; printf "a\n""#, false),
-    (#"echo "\"n\$t" \n $'\n' | tr '\n' ' ' # echo "\n""#, false), (#"echo "$(printf 'a\n')""#, false),
-    ("cat <<END\n" + #"echo "a\n""# + "\nEND", false), ("echo a \\\nb", false),
-  ])
-  func `an escape that only sh would replace`(script: String, warns: Bool) {
-    #expect(ScriptWarnings.about(["payload": .string(script), "strict": true]).count == (warns ? 1 : 0))
-    #expect(ScriptWarnings.about(["payload": .string(script)]).isEmpty)
-  }
-
-  @Test(arguments: [
     ("backup &>> log", "&>>"), ("#!/usr/bin/env dash\nx=$(backup&>log)", "&>"), ("#!/bin/sh -e\na &>/dev/null", "&>"),
-    ("curl http://h/p?a=1&b=2", "URL"), ("#!/bin/bash\ncurl h?a=1&b=2 &>log", "URL"),
+    ("curl h/p?a=1&b=2", "URL"), ("#!/bin/bash\ncurl h?a=1&b=2 &>log", "URL"),
     ("#!/usr/bin/env -S bash -e\na &>log", ""), ("#!/usr/bin/perl\nprint 1 &> 2", ""), ("a &&>log", ""),
     (#"echo '&>' "&>" \&>log # a &>log"#, ""), ("cat <<END\na &>log\nEND", ""), ("a >log 2>&1 & b=1; wait", ""),
     (#"curl "http://h/p?a=1&b=2" h?a=1&&b=2"#, ""),
   ])
   func `an ampersand that starts a command in the background`(script: String, cause: String) {
-    let found = ScriptWarnings.about(["payload": .string(script)])
+    let found = ScriptWarnings.about(["payload": .string(script), "strict": false])
     #expect(found.map { $0.contains(" \(cause) ") } == (cause.isEmpty ? [] : [true]))
     #expect(ScriptWarnings.about(["payload": .string(script), "executor": "python"]).isEmpty)
     #expect(ScriptWarnings.about(["payload": .string(script), "strict": true]).count == (cause == "URL" ? 1 : 0))
+    let isForSh = script.hasPrefix("#!") && !cause.isEmpty
+    #expect(ScriptWarnings.about(["payload": .string(script)]).count == (cause == "URL" || isForSh ? 1 : 0))
   }
 
   @Test(arguments: [

@@ -1,0 +1,234 @@
+/// Parses bash's grammar of commands by recursive descent. `ShellParser+Words.swift` reads the tokens.
+struct ShellParser {
+  typealias Word = ShellCommands.Word
+  struct Unparsable: Error {}
+
+  let text: [UInt8]
+  var index = 0
+  /// The offset after the last token.
+  var tokenEnd = 0
+  /// The here-documents that begin on the next line.
+  var documents: [(delimiter: Word, stripsTabs: Bool)] = []
+  var isInBackticks = false
+  var depth = 0
+  var result = ShellCommands()
+  /// Whether the status of the current statement decides an `if` or a loop.
+  private var isCondition = false
+  /// Whether the last command was arithmetic that assigns.
+  private var wasCounter = false
+
+  /// Keeps the recursion within a thread's stack.
+  static let maximumDepth = 100
+  private static let closers: [StaticString] = ["then", "elif", "else", "fi", "do", "done", "esac", "}"]
+
+  init(_ text: [UInt8]) { self.text = text }
+
+  mutating func parse() -> ShellCommands {
+    do throws(Unparsable) {
+      try list()
+      if index < text.count { throw Unparsable() }
+    } catch {
+      result.errorOffset = min(index, text.count)
+    }
+    return result
+  }
+
+  /// Reads statements up to a token that cannot begin one.
+  mutating func list(isCondition decides: Bool = false) throws(Unparsable) {
+    let outer = isCondition
+    isCondition = isCondition || decides
+    defer { isCondition = outer }
+    while true {
+      skipLines()
+      if index >= text.count || has(")") || has(";;") || has(";&") || isInBackticks && has("`") { return }
+      if Self.closers.contains(where: { hasKeyword($0) }) { return }
+      try statement()
+      skipBlanks()
+      if has(";"), !has(";;"), !has(";&") { index += 1 } else { _ = take("&") }
+    }
+  }
+
+  private mutating func statement() throws(Unparsable) {
+    result.statementCount += 1
+    var isAlone = try pipeline()
+    while true {
+      skipBlanks()
+      guard take("&&") || take("||") else { break }
+      skipLines()
+      _ = try pipeline()
+      isAlone = false
+    }
+    if isAlone, wasCounter, !isCondition { result.counterEnds.append(tokenEnd) }
+  }
+
+  /// Returns whether it is one command, whose status is not inverted.
+  private mutating func pipeline() throws(Unparsable) -> Bool {
+    var isPlain = true
+    while takeKeyword("!") || takeKeyword("time") || !isPlain && takeKeyword("-p") { isPlain = false }
+    var stages: [ShellCommands.Stage] = []
+    while true {
+      skipBlanks()
+      let (start, first) = (index, result.all.count)
+      let isSimple = try command()
+      stages.append(.init(bytes: start..<max(start, tokenEnd), commands: first..<result.all.count, isSimple: isSimple))
+      skipBlanks()
+      guard !has("||"), take("|") else { break }
+      stages[stages.count - 1].pipesErrors = take("&")
+      skipLines()
+    }
+    if stages.count > 1 { result.pipelines.append(stages) }
+    return isPlain && stages.count == 1
+  }
+
+  /// Returns whether it is a simple command.
+  private mutating func command() throws(Unparsable) -> Bool {
+    try descend()
+    defer { depth -= 1 }
+    let start = index
+    var isCounter = false
+    if try arithmetic() {
+      isCounter = Self.assigns(text[start..<index])
+    } else if take("(") {
+      try list()
+      try expect(")")
+    } else if takeKeyword("{") {
+      try list()
+      try expectKeyword("}")
+    } else if takeKeyword("if") {
+      try conditional()
+    } else if takeKeyword("while") || takeKeyword("until") {
+      try list(isCondition: true)
+      try loopBody()
+    } else if takeKeyword("for") || takeKeyword("select") {
+      try forLoop()
+    } else if takeKeyword("case") {
+      try choice()
+    } else if takeKeyword("[[") {
+      try test()
+    } else if takeKeyword("function") {
+      skipBlanks()
+      try function(named: try word() ?? [])
+    } else if takeKeyword("coproc") {
+      skipBlanks()
+      _ = try command()
+    } else {
+      return try simpleCommand()
+    }
+    var targets: [Word] = []
+    repeat { skipBlanks() } while try redirection(&targets)
+    wasCounter = isCounter
+    return false
+  }
+
+  private mutating func simpleCommand() throws(Unparsable) -> Bool {
+    var words: [Word] = []
+    // Also after an error, for the warnings about the beginning of a long script.
+    defer { if !words.isEmpty { result.all.append(words) } }
+    while true {
+      skipBlanks()
+      if try redirection(&words) { continue }
+      guard let next = try word() else { break }
+      words.append(next)
+      if has("&"), !has("&&") { noteQuery(in: next) }
+    }
+    if words.count == 1, has("(") {
+      try function(named: words.removeLast())
+      return false
+    }
+    if words.isEmpty { throw Unparsable() }
+    wasCounter = words[0].elementsEqual("let".utf8) && Self.assigns(words[words.count - 1][...])
+    return true
+  }
+
+  private mutating func noteQuery(in word: Word) {
+    guard word.contains(UInt8(ascii: "?")), word.contains(UInt8(ascii: "=")) else { return }
+    let name = text[(index + 1)...].prefix(while: \.isNameByte)
+    if !name.isEmpty, text[name.endIndex...].first == UInt8(ascii: "=") {
+      result.unquotedQuery = result.unquotedQuery ?? word
+    }
+  }
+
+  private mutating func function(named name: Word) throws(Unparsable) {
+    skipBlanks()
+    let start = index
+    if take("(") {
+      skipBlanks()
+      if !take(")") { index = start }
+    }
+    skipLines()
+    let first = result.all.count
+    _ = try command()
+    result.functions[name] = first..<result.all.count
+    // The last statement gives the function its status, which a caller may test.
+    if let end = result.counterEnds.last, end > start, text[end..<tokenEnd].allSatisfy(" \t\n;})".utf8.contains) {
+      result.counterEnds.removeLast()
+    }
+    wasCounter = false
+  }
+
+  private mutating func conditional() throws(Unparsable) {
+    repeat {
+      try list(isCondition: true)
+      try expectKeyword("then")
+      try list()
+    } while takeKeyword("elif")
+    if takeKeyword("else") { try list() }
+    try expectKeyword("fi")
+  }
+
+  private mutating func forLoop() throws(Unparsable) {
+    skipBlanks()
+    if try !arithmetic() {
+      _ = try word()
+      skipLines()
+      if takeKeyword("in") { repeat { skipBlanks() } while try word() != nil }
+    }
+    skipBlanks()
+    _ = take(";")
+    skipLines()
+    if hasKeyword("{") { _ = try command() } else { try loopBody() }
+  }
+
+  private mutating func loopBody() throws(Unparsable) {
+    try expectKeyword("do")
+    try list()
+    try expectKeyword("done")
+  }
+
+  private mutating func choice() throws(Unparsable) {
+    skipBlanks()
+    _ = try word()
+    skipLines()
+    try expectKeyword("in")
+    while true {
+      skipLines()
+      if takeKeyword("esac") { return }
+      _ = take("(")
+      repeat {
+        skipBlanks()
+        if try word() == nil { throw Unparsable() }
+        skipBlanks()
+      } while take("|")
+      try expect(")")
+      try list()
+      guard take(";;&") || take(";;") || take(";&") || hasKeyword("esac") else { throw Unparsable() }
+    }
+  }
+
+  /// Within `[[ … ]]`, the shell's operators are those of the expression or of a pattern.
+  private mutating func test() throws(Unparsable) {
+    while true {
+      skipLines()
+      if takeKeyword("]]") { return }
+      if try word() != nil { continue }
+      guard index < text.count, "|&()<>;".utf8.contains(text[index]) else { throw Unparsable() }
+      index += 1
+    }
+  }
+
+  /// Whether an arithmetic expression changes a variable and compares nothing, so that its value is no verdict.
+  private static func assigns(_ expression: ArraySlice<UInt8>) -> Bool {
+    func has(_ part: String) -> Bool { expression.contains(part.utf8) }
+    return ["++", "--", "="].contains(where: has) && !["==", "<", ">", "!", "&&", "||"].contains(where: has)
+  }
+}
