@@ -31,11 +31,11 @@ int read_process(pid_t id, struct process *process) {
   if (!start || !end) return 0;
   *process = (struct process){0};
   unsigned long user, system, blocked;
-  const char *format = " %c %d %d %*s %*s %*s %*s %*s %*s %*s %*s %lu %lu %*s %*s %*s %*s %ld %*s %llu"
+  const char *format = " %c %d %d %d %*s %*s %*s %*s %*s %*s %*s %lu %lu %*s %*s %*s %*s %ld %*s %llu"
                        " %*s %*s %*s %*s %*s %*s %*s %*s %*s %lu";
-  int fields = sscanf(end + 1, format, &process->state, &process->parent, &process->group, &user, &system,
-                      &process->threads, &process->start, &blocked);
-  if (fields != 8) return 0;
+  int fields = sscanf(end + 1, format, &process->state, &process->parent, &process->group, &process->session, &user,
+                      &system, &process->threads, &process->start, &blocked);
+  if (fields != 9) return 0;
   /* The mask has the signals 1 to 31. */
   process->blocks_all = (blocked | 1 << (SIGKILL - 1) | 1 << (SIGSTOP - 1)) == 0x7fffffff;
   process->cpu_ticks = user + system;

@@ -35,6 +35,7 @@ enum {
   FLAG_STOP_MAIN = 4096,      /* only the main process gets it, and the others are killed when that exits */
   FLAG_LEFTOVERS = 8192,      /* after a successful exit, the others get a grace period, and are named (leftovers.c) */
   FLAG_WAIT_ALL = 16384,      /* the job ends with its last process; excludes FLAG_LEFTOVERS and FLAG_STOP_MAIN */
+  FLAG_LONG_GRACE = 32768,    /* with FLAG_LEFTOVERS: those in the job's session get longer, and count as unfinished */
 };
 
 /* The upper half of `flags` is the signal that asks the job to stop, or 0 for SIGTERM. */
@@ -103,7 +104,8 @@ enum { MOST_NAMES = 6, NAME_SIZE = 16 };
 /* With FLAG_LEFTOVERS, this part of the report follows the order's `size` bytes, unaligned. It is not in the header,
    because a node reads the reports of the launchers that another release started before a restart in place. */
 struct leftovers {
-  uint64_t count;                    /* the processes that were killed */
+  uint32_t count;                    /* the processes that were killed */
+  uint32_t are_unfinished;           /* whether those are the ones that outlasted FLAG_LONG_GRACE */
   char names[MOST_NAMES][NAME_SIZE]; /* the first distinct names, padded with NUL */
 };
 
@@ -151,7 +153,7 @@ int limit_processes(const struct order *order);
 /* A part of proc_pid_stat(5). The clock tick of its start tells a process from a later one with the same PID. */
 struct process {
   char name[NAME_SIZE], state;
-  pid_t parent, group;
+  pid_t parent, group, session;
   unsigned long cpu_ticks;
   long threads;
   unsigned long long start;
@@ -193,8 +195,8 @@ struct grace {
 };
 
 /* Call it every SURVEY_INTERVAL while children remain. Returns 0 when they are to be killed, and has then written
-   `struct leftovers`. */
-int extends_grace(struct order *order, struct grace *grace, int must_end);
+   `struct leftovers`. `session` is the ID of the job's main process. */
+int extends_grace(struct order *order, struct grace *grace, pid_t session, int must_end);
 
 /* order.c */
 

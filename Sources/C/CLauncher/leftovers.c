@@ -12,11 +12,14 @@
    for a CPU, a disk or a reader does not count, up to the limit. */
 enum { GRACE = 100, GRACE_LIMIT = 3000 };
 
+/* With FLAG_LONG_GRACE, for the processes in the job's session. One that has left it is a daemon, and would not end. */
+enum { LONG_GRACE = 10000 };
+
 /* The name of a process has at most 15 bytes (proc_pid_comm(5)). */
 static const char *const key_agents[] = {"ssh-agent", "gpg-agent", "dirmngr", "keyboxd"};
 
 struct survey {
-  struct leftovers found;
+  struct leftovers found, in_session;
   uint64_t cpu_ticks;
   /* Whether a process would continue if the machine were idle, and whether one has exited during the survey. */
   int is_held_up, has_changed, has_helpers;
@@ -60,7 +63,7 @@ static void add_leftover(struct leftovers *found, const char *name) {
   }
 }
 
-static void survey_descendants(struct survey *survey) {
+static void survey_descendants(struct survey *survey, pid_t session) {
   static struct descendant list[MOST_DESCENDANTS];
   pid_t self = getpid();
   for (int i = 0, count = list_children(self, list, 0); i < count; i++) {
@@ -74,6 +77,7 @@ static void survey_descendants(struct survey *survey) {
       survey->has_helpers = 1;
     } else {
       add_leftover(&survey->found, process.name);
+      if (process.session == session) add_leftover(&survey->in_session, process.name);
       survey->cpu_ticks += process.cpu_ticks;
       if (!survey->is_held_up) survey->is_held_up = is_held_up(id, process.state);
       count = list_children(id, list, count);
@@ -81,9 +85,9 @@ static void survey_descendants(struct survey *survey) {
   }
 }
 
-int extends_grace(struct order *order, struct grace *grace, int must_end) {
+int extends_grace(struct order *order, struct grace *grace, pid_t session, int must_end) {
   struct survey survey = {0};
-  survey_descendants(&survey);
+  survey_descendants(&survey, session);
   if (survey.has_helpers && !survey.found.count && !survey.has_changed) return 0;
   int64_t now = milliseconds(), elapsed = now - grace->surveyed_at;
   int is_counted = !survey.has_changed && (!survey.is_held_up || survey.cpu_ticks > grace->cpu_ticks);
@@ -92,7 +96,17 @@ int extends_grace(struct order *order, struct grace *grace, int must_end) {
   else if (is_counted) grace->used += elapsed < 2 * SURVEY_INTERVAL ? elapsed : 2 * SURVEY_INTERVAL;
   grace->surveyed_at = now;
   grace->cpu_ticks = survey.cpu_ticks;
-  if (!must_end && grace->used < GRACE && now - grace->started_at < GRACE_LIMIT) return 1;
+  int has_long_grace = (order->flags & FLAG_LONG_GRACE) != 0;
+  if (has_long_grace && (survey.in_session.count || survey.has_changed)) {
+    /* A survey during which a process exited may have missed its children. */
+    if (!must_end && now - grace->started_at < LONG_GRACE) return 1;
+    if (survey.in_session.count) {
+      survey.found = survey.in_session;
+      survey.found.are_unfinished = 1;
+    }
+  } else if (!must_end && grace->used < GRACE && now - grace->started_at < GRACE_LIMIT) {
+    return 1;
+  }
   /* A child remains, even if /proc does not show it. */
   if (!survey.found.count) survey.found.count = 1;
   memcpy((char *)order + order->size, &survey.found, sizeof survey.found);

@@ -356,7 +356,8 @@ static void supervise(struct order *order, struct main_process *job) {
     if (!has_children) break;
     if (!waits_for_all) report_end(order, job);
     int is_over = job->has_ended && !is_stopping && !waits_for_all;
-    int lingers = is_over && has_grace && job->status == 0 && extends_grace(order, &grace, must_kill || got_sigterm);
+    int lingers =
+        is_over && has_grace && job->status == 0 && extends_grace(order, &grace, job->id, must_kill || got_sigterm);
     if (must_kill || (is_over && !lingers)) {
       kill_all(order, job);
       break;

@@ -210,7 +210,7 @@ void run_sandbox_init(struct order *order, pid_t job) {
     order->main_ended = has_ended && (!waits_for_all || reaped < 0);
     if (has_ended && reaped < 0) _exit(0);
     int is_over = has_ended && !is_stopping && !waits_for_all;
-    if (is_over && !(has_grace && order->main_status == 0 && extends_grace(order, &grace, is_cut_short))) _exit(0);
+    if (is_over && !(has_grace && order->main_status == 0 && extends_grace(order, &grace, job, is_cut_short))) _exit(0);
     /* All signals are blocked, so none is missed. */
     struct timespec pause = {.tv_nsec = SURVEY_INTERVAL * 1000000};
     if (sigtimedwait(&awaited, 0, is_over ? &pause : 0) != SIGTERM) continue;

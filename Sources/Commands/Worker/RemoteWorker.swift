@@ -29,6 +29,8 @@ actor RemoteWorker {
   private var fetchesWithFinish = true
   /// The tasks waiting for a job to end or for a stop request.
   private let changes: Waiters
+  /// Set until the key's scopes have decided whether it starts.
+  private var confinement: AutomaticConfinement?
 
   /// The long-poll timeout of `work.fetch`, in seconds. It is short because a stopping worker still waits for the
   /// response, which may contain jobs whose leases it must release.
@@ -39,7 +41,7 @@ actor RemoteWorker {
 
   init(
     _ node: NodeConnection, _ work: WorkLoop, runner: RunnerName, worker: WorkerName, concurrency: Int,
-    executors: [ExecutorName], logger: Logger
+    executors: [ExecutorName], confinement: AutomaticConfinement?, logger: Logger
   ) {
     self.node = node
     self.work = work
@@ -47,6 +49,7 @@ actor RemoteWorker {
     self.worker = worker
     self.concurrency = concurrency
     self.executors = executors
+    self.confinement = confinement
     self.logger = logger
     loop = node.loop
     changes = Waiters(on: node.loop)
@@ -84,6 +87,8 @@ actor RemoteWorker {
       defer { isFirst = false }
       let requestedAt = ContinuousClock.now
       do throws(ClientError) {
+        try await confinement?.start(ifNeededFor: node.client)
+        confinement = nil
         // `work.fetch` allows 100 jobs.
         var params = request(for: min(freeSlots, 100))
         params["wait_seconds"] = .int(Int64(Self.pollSeconds))
@@ -170,7 +175,9 @@ actor RemoteWorker {
     case .interrupted(let reason), .aborted(let reason):
       try await finish(lease, WorkOutcome(.error(reason)), report.usage)
     case .finished(let outcome):
-      do throws(ClientError) { try await finish(lease, outcome, report.usage) } catch {
+      do throws(ClientError) {
+        try await finish(lease, outcome, report.usage, isFinal: report.advice == .neverRetry)
+      } catch {
         guard outcome.isSuccess, !error.isTransient, !error.has(ErrorCode.wrongState) else { throw error }
         // The result was rejected, e.g. as too large. Report an error instead, or the job would run again.
         try await finish(lease, WorkOutcome(.error("its result was refused: \(error)")), report.usage)
@@ -179,7 +186,10 @@ actor RemoteWorker {
   }
 
   /// Reports an outcome, and fetches the next job for its slot in the same call.
-  private func finish(_ lease: WorkLease, _ outcome: WorkOutcome, _ usage: ResourceUsage?) async throws(ClientError) {
+  /// - Parameter isFinal: whether the failure must not be retried.
+  private func finish(_ lease: WorkLease, _ outcome: WorkOutcome, _ usage: ResourceUsage?, isFinal: Bool = false)
+    async throws(ClientError)
+  {
     var params = outcome.members
     params["lease"] = .string(lease.text)
     params["cpu_seconds"] = usage?.cpuSeconds.map { .double($0) }
@@ -187,7 +197,8 @@ actor RemoteWorker {
     params["masked"] = usage?.masked?.json
     params["output_times"] = usage?.times?.json
     params["leftovers"] = outcome.isSuccess ? usage?.leftovers?.json : nil
-    let fetches = fetchesWithFinish && stopRequests == 0 && !lacksResources && !held.contains(lease)
+    if isFinal { params["retry"] = false }
+    let fetches = !isFinal && fetchesWithFinish && stopRequests == 0 && !lacksResources && !held.contains(lease)
     if fetches { params["next"] = .object(request(for: 1)) }
     let requestedAt = ContinuousClock.now
     let response: JSON

@@ -1,13 +1,20 @@
 import JobModel
+import Shell
 
 extension JobProcess {
   /// Describes the attempt, once `run` has returned `ending` and the output is complete.
   func report(_ ending: JobEnding, timeoutSeconds: Double, notesLeftovers: Bool) -> AttemptReport {
     var report = describe(ending, timeoutSeconds: timeoutSeconds)
     report.usage = usage
-    if notesLeftovers, report.end.isSuccess, let leftovers {
-      warn(leftovers.note)
-      report.leftovers = leftovers
+    if report.end.isSuccess, let (killed, areUnfinished) = leftovers {
+      if areUnfinished {
+        report.end = .finished(WorkOutcome(.error(killed.failure)))
+        // A retry would repeat the work that succeeded, and leave the same processes.
+        (report.summary, report.advice) = (killed.failure, .neverRetry)
+      } else if notesLeftovers {
+        warn(killed.note)
+        report.leftovers = killed
+      }
     }
     report.isStreamed = isStreamed
     let (stdout, stderr) = replacements
@@ -40,7 +47,7 @@ extension JobProcess {
   }
 
   private func explained(_ reason: String) -> String {
-    let stderr = errorEnd
+    let stderr = StrictScript.withCauseLast(errorEnd)
     return stderr.isEmpty ? reason : "\(reason): \(stderr)"
   }
 }

@@ -58,7 +58,7 @@ package actor JobProcess {
   /// After `run`: what the job consumed, if its launcher could tell.
   private(set) var usage: ResourceUsage?
   /// After `run`: the processes that outlived a successful main process, and were killed.
-  private(set) var leftovers: LeftoverProcesses?
+  private(set) var leftovers: (killed: LeftoverProcesses, areUnfinished: Bool)?
   private var hasTakenLastPieces = false
   private let oomKills: OOMKillCounter
   private let oomKillsAtStart: Int?

@@ -46,6 +46,8 @@ package struct LaunchOrder: Sendable {
     case kill
     /// After a successful exit they get a moment to end. The launcher then names and kills them.
     case report
+    /// Like `report`, but those in the job's session get ten seconds, and are reported as unfinished.
+    case grace
     case wait
   }
 
@@ -54,6 +56,9 @@ package struct LaunchOrder: Sendable {
   static let headerSize = 28 * 8
   /// The byte offset of the `LaunchReport` in the header.
   static let reportOffset = 19 * 8
+  /// The byte offset of `flags`, and its bit for a confined job. They are also read from the previous release's orders.
+  static let flagsOffset = 2 * 8
+  static let confinedFlag: UInt64 = 512
   /// The byte offset of the CPU time and the peak memory.
   static let usageOffset = 26 * 8
   /// The bit of `flags` which says that `struct leftovers` follows the order, and the size of that.
@@ -91,11 +96,12 @@ package struct LaunchOrder: Sendable {
     var flags: UInt64 = (identity == nil ? 0 : 1) | (forbidsNewPrivileges ? 2 : 0) | (hasGroup ? 4 : 0)
     if reportsStart { flags |= 128 }
     if allowsReuse { flags |= 256 }
-    if confinement != nil { flags |= 512 }
+    if confinement != nil { flags |= Self.confinedFlag }
     if startDirectory != nil { flags |= 1024 }
     if stopsOnlyMainGroup { flags |= 2048 }
     if stopsOnlyMainProcess { flags |= 4096 }
-    if leftovers == .report { flags |= Self.leftoversFlag }
+    if leftovers == .report || leftovers == .grace { flags |= Self.leftoversFlag }
+    if leftovers == .grace { flags |= 32768 }
     if leftovers == .wait { flags |= 16384 }
     if let stopSignal { flags |= UInt64(stopSignal.magnitude) << 32 }
     if let sandbox { flags |= 16 | (sandbox.hasUserNamespace ? 32 : 0) | (sandbox.hasNetwork ? 64 : 0) }
@@ -139,7 +145,7 @@ package struct LaunchOrder: Sendable {
       bytes.append(0)
     }
     bytes.append(contentsOf: filter)
-    if leftovers == .report { bytes.append(contentsOf: repeatElement(0, count: Self.leftoversSize)) }
+    if flags & Self.leftoversFlag != 0 { bytes.append(contentsOf: repeatElement(0, count: Self.leftoversSize)) }
     return bytes
   }
 }

@@ -153,7 +153,7 @@ package final class LauncherProcess: @unchecked Sendable {
 
   /// The processes that the launcher has killed after the job's successful exit, once it has ended.
   /// - Parameter mask: for the job's secrets, since a process may choose its own name.
-  func leftovers(maskedBy mask: OutputMask?) -> LeftoverProcesses? {
+  func leftovers(maskedBy mask: OutputMask?) -> (killed: LeftoverProcesses, areUnfinished: Bool)? {
     // The order's `size` and `flags`. After a restart in place, another release may have written them.
     let header = orderFile.read(at: 8, count: 16)
     guard header.count == 16 else { return nil }
@@ -161,7 +161,8 @@ package final class LauncherProcess: @unchecked Sendable {
     guard flags & LaunchOrder.leftoversFlag != 0 else { return nil }
     let bytes = orderFile.read(at: size, count: LaunchOrder.leftoversSize)
     guard bytes.count == LaunchOrder.leftoversSize,
-      case let count = bytes.withUnsafeBytes({ $0.loadUnaligned(as: Int.self) }), count > 0
+      case (let count, let unfinished) = bytes.withUnsafeBytes({ $0.loadUnaligned(as: (UInt32, UInt32).self) }),
+      count > 0
     else { return nil }
     let names = stride(from: 8, to: bytes.count, by: LaunchOrder.processNameSize).map { start -> String in
       var name = Array(bytes[start...].prefix(LaunchOrder.processNameSize).prefix { $0 != 0 })
@@ -171,7 +172,7 @@ package final class LauncherProcess: @unchecked Sendable {
       }
       return String(decoding: name, as: UTF8.self)
     }
-    return LeftoverProcesses(count: count, names: names)
+    return LeftoverProcesses(count: Int(count), names: names).map { ($0, unfinished != 0) }
   }
 
   /// Sends a signal to the launcher, unless it has ended.

@@ -25,14 +25,20 @@ package struct LeftoverProcesses: Hashable, Sendable {
   }
 
   /// For the job's standard error and its history.
-  package var note: String {
+  package var note: String { describe("that the command left running", "set wait_for to all to wait for") }
+
+  /// The error of a job whose processes have not ended within their grace period.
+  package var failure: String {
+    describe("still running 10 s after the command ended", "add `wait`, or set wait_for to all to wait for")
+  }
+
+  private func describe(_ state: String, _ remedy: String) -> String {
     // A full list may be incomplete.
     var shown = names
     if shown.count == Self.maximumNames { shown[shown.count - 1] = "…" }
     let list = names.isEmpty ? "" : " (\(shown.joined(separator: ", ").shortened(toBytes: Self.maximumListBytes)))"
     let (processes, pronoun) = count == 1 ? ("1 process", "it") : ("\(count) processes", "them")
-    return "killed \(processes) that the command left running\(list); "
-      + "set wait_for to all to wait for \(pronoun), or to main if this is intended"
+    return "killed \(processes) \(state)\(list); \(remedy) \(pronoun), or to main if this is intended"
   }
 
   package var json: JSON { ["count": .int(Int64(count)), "names": .array(names.map { .string($0) })] }

@@ -1,4 +1,4 @@
-"""Processes that outlive a job's main process are named when they are killed, or are awaited."""
+"""Processes that outlive a job's main process are awaited, fail the job, or are named when they are killed."""
 
 import contextlib
 import itertools
@@ -26,7 +26,12 @@ NOTE = (
     "killed 1 process that the command left running (sleep); "
     "set wait_for to all to wait for it, or to main if this is intended"
 )
+FAILURE = (
+    "killed 1 process still running 10 s after the command ended (sleep); "
+    "add `wait`, or set wait_for to all to wait for it, or to main if this is intended"
+)
 LEAVE = "sleep 999 & until grep -qx sleep /proc/$!/comm; do sleep 0.01; done"
+DAEMON = f"setsid {LEAVE}"
 # A subshell waits with this until the main process has been reaped.
 AFTER_MAIN = "while kill -0 $$ 2>/dev/null; do sleep 0.01; done"
 numbers = itertools.count()
@@ -50,9 +55,14 @@ def node(request, new_store):
         yield node
 
 
-def start(node, script, places=PLACES, **fields):
+def start(node, script, places=PLACES, bare=False, **fields):
+    """A bare job comes through the contract's methods, and so has no grace period."""
     jobs = [job(f"{site}-{name}-{next(numbers)}", site, script, executor=name, **fields) for site, name in places]
-    submit(node, *jobs)
+    if bare:
+        node.batch([("jobs.create", {"job": each}) for each in jobs])
+        node.batch([("job.start", {"job_id": each["id"]}) for each in jobs])
+    else:
+        submit(node, *jobs)
     return [each["id"] for each in jobs]
 
 
@@ -68,11 +78,24 @@ def wait_for_output(node, job_id):
 
 
 @on_both_stores
+def test_unfinished_processes_get_ten_seconds_and_then_fail_the_job_for_good(node):
+    unfinished = start(node, f"echo out; {DAEMON}; {LEAVE}", max_attempts=3, retry_on=["failed"])
+    parts = start(node, f"for n in 1 2 3; do ({AFTER_MAIN}; sleep 4; echo part) & done")
+    for job_id in parts:
+        assert end(node, job_id) == ({"success": "part\n" * 3}, "", None), job_id
+    for job_id in unfinished:
+        assert end(node, job_id)[0] == {"error": FAILURE}, job_id
+        assert node.call("job.get", job_id=job_id)["attempt"] == 1, job_id
+        assert node.call("job.logs", job_id=job_id)["data"] == "out\n", job_id
+
+
+@on_both_stores
 def test_killed_processes_are_named_everywhere(node):
-    for job_id in start(node, f"echo out; printf partial >&2; {LEAVE}"):
+    script = "echo out; printf partial >&2; "
+    for job_id in start(node, script + DAEMON) + start(node, script + LEAVE, bare=True):
         assert end(node, job_id) == ({"success": "out\n"}, f"partial\n{WARNING}{NOTE}\n", NOTE), job_id
     assert f"completed: {NOTE[:30]}" in node.cli("job", "show", job_id).stdout
-    done = node.cli("run", "-r", "peer", LEAVE)
+    done = node.cli("run", "-r", "peer", DAEMON)
     assert (done.stdout, done.stderr) == ("", f"{WARNING}{NOTE}\n")
 
 
@@ -144,7 +167,7 @@ def test_ordinary_scripts_get_no_note_on_a_busy_machine(node, sandbox):
         jobs += [job_id for script in scripts[4:] for job_id in start(node, script, PLACES[:2])]
         for job_id in jobs:
             assert end(node, job_id) == ({"success": "done\n"}, "", None), job_id
-    [job_id] = start(node, f"{ssh} 127.0.0.1 backup & {has_started}", PLACES[:1])
+    [job_id] = start(node, f"{ssh} 127.0.0.1 backup & {has_started}", PLACES[:1], bare=True)
     assert end(node, job_id)[2] == NOTE.replace("sleep", "ssh")
 
 
@@ -156,11 +179,11 @@ def test_names_are_bounded_printable_and_masked(node):
         return "mkfifo pipe; " + "; ".join(map(rename.format, names))
 
     settled(node, "secret.set", runner="owner", name="token", value="very-secret")
-    [odd] = start(node, leave(r"a\033[2J\t\342\200\256) Z", "$T"), PLACES[:1], secret_env={"T": "token"})
+    [odd] = start(node, leave(r"a\033[2J\t\342\200\256) Z", "$T"), PLACES[:1], bare=True, secret_env={"T": "token"})
     assert "2 processes that the command left running (a?[2J??) Z, ***);" in end(node, odd)[1]
-    [many] = start(node, leave("a", *"abcdefgh"), PLACES[:1])
+    [many] = start(node, leave("a", *"abcdefgh"), PLACES[:1], bare=True)
     assert "9 processes that the command left running (a, b, c, d, e, …);" in end(node, many)[2]
-    [busy] = start(node, "while :; do :; done &", PLACES[:1])
+    [busy] = start(node, "while :; do :; done &", PLACES[:1], bare=True)
     assert end(node, busy)[2] == NOTE.replace("sleep", "sh")
 
 
@@ -175,8 +198,8 @@ def test_status_notes_a_schedule_until_a_run_is_clean_or_it_has_wait_for(node, s
         for job_id in [node.call("schedule.trigger", name=name) for name in names]:
             assert "success" in node.call("job.result", job_id=job_id)
 
-    work = {"runner": "peer", "payload": f"test -e {sandbox.path}/clean && exit; {LEAVE}"}
-    steps = {"first": {"payload": "true"}, "second": {"payload": LEAVE, "after": ["first"]}}
+    work = {"runner": "peer", "payload": f"test -e {sandbox.path}/clean && exit; {DAEMON}"}
+    steps = {"first": {"payload": "true"}, "second": {"payload": DAEMON, "after": ["first"]}}
     node.call("template.set", name="t", runner="owner", steps=steps)
     node.call("schedule.create", name="steps", cron="@yearly", template="t")
     for name in "cleaned", "decided":
@@ -198,10 +221,10 @@ def test_status_notes_a_schedule_until_a_run_is_clean_or_it_has_wait_for(node, s
 @on_sqlite
 def test_a_misread_redirection_gets_a_warning(node):
     warning = "sh reads &>> as &"
-    assert warning in node.cli("run", "-r", "owner", "true &>> log").stderr
-    work = {"runner": "owner", "payload": "true &>> log"}
+    assert warning in node.cli("run", "-r", "owner", "--no-strict", "true &>> log").stderr
+    work = {"runner": "owner", "payload": "true &>> log", "strict": False}
     assert warning in str(node.call("schedule.create", name="misread", cron="@yearly", job=work)["warnings"])
-    (node.sandbox.path / "strict.yaml").write_text("strict: true\nsteps:\n  a: {command: 'true &>> log'}\n")
+    (node.sandbox.path / "strict.yaml").write_text("steps:\n  a: {command: 'true &>> log'}\n")
     assert warning not in node.cli("apply", "--check", "-f", "strict.yaml").stderr
 
 
@@ -218,16 +241,18 @@ def test_a_stored_job_goes_only_to_a_worker_that_can_wait(sandbox, store):
 
 def test_both_continue_through_a_restart_in_place(sandbox, new_store):
     s = Scene(sandbox, new_store("sqlite"), size=1)
-    s.begin("left", before=LEAVE)
-    s.begin("left-in-gap", before=LEAVE)
+    s.begin("left", before=DAEMON)
+    s.begin("left-in-gap", before=DAEMON)
+    s.begin("unfinished", before=LEAVE)
     submit(
         s.node, job("awaited", "own", f"({AFTER_MAIN}; {s.payload('awaited', after='echo late')}) &", wait_for="all")
     )
     s.gates.wait_for_start("awaited")
     with s.gap():
-        s.gates.open("left-in-gap")
+        s.gates.open("left-in-gap", "unfinished")
         wait_for("the exit", lambda: not is_alive(s.pid("left-in-gap")))
     s.gates.open("left", "awaited")
     for name in "left", "left-in-gap":
         assert end(s.node, name) == ({"success": ""}, f"{WARNING}{NOTE}\n", NOTE)
+    assert end(s.node, "unfinished")[0] == {"error": FAILURE}
     assert end(s.node, "awaited") == ({"success": "late\n"}, "", None)
