@@ -117,4 +117,5 @@ def test_a_single_node_is_adopted(sandbox, store):
     (n2.data / "secrets.keys").write_text(rotated)
     n2.run("cluster", "recovery-file")
     first, second = (json.loads(node.files()["recovery.json"]) for node in (n1, n2))
-    assert second == merged(first, {"credentials": {"secrets.keys": rotated}})
+    # The key `ci` has made n1 confine, and n2 has followed the cluster.
+    assert second == merged(first, {"credentials": {"secrets.keys": rotated}, "confine": True})
