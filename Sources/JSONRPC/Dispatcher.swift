@@ -229,8 +229,23 @@ public struct Dispatcher<Context: Sendable>: Sendable {
       return answer
     } catch {
       observer?(call.name, error.code, start.duration(to: .now))
-      return call.id.map { Answer(error.answer(to: $0)) }
+      return call.id.map { response(with: error, to: $0, call.method, capacity, batchBudget) }
     }
+  }
+
+  /// Errors are small and exempt from the limits, except for `data.output`. That counts like a result, and is left out
+  /// if there is no room for it.
+  private func response(
+    with error: JSONRPCError, to id: RequestID, _ method: Method<Context>, _ capacity: any AnswerCapacity,
+    _ batchBudget: BatchBudget?
+  ) -> Answer {
+    var bytes = error.answer(to: id)
+    guard case .object(var data)? = error.data, data["output"] != nil else { return Answer(bytes) }
+    // `finishResponse` closes the envelope.
+    bytes.removeLast()
+    if (try? finishResponse(&bytes, reservedBytes: 0, method, capacity, batchBudget)) != nil { return Answer(bytes) }
+    data["output"] = Optional.none
+    return Answer(JSONRPCError(code: error.code, message: error.message, data: .object(data)).answer(to: id))
   }
 
   /// Starts a streamed response. A short result, or any result in a batch, is buffered completely instead.

@@ -19,6 +19,12 @@ package enum ErrorCause: String, Sendable, CaseIterable {
   case contended
   /// The job's output has not been copied completely from another store.
   case incompleteOutput = "incomplete_output"
+  /// The job has completed, but bytes of its result were dropped.
+  case outputTruncated = "output_truncated"
+  /// The job has completed, but a secret was replaced in its result.
+  case outputMasked = "output_masked"
+  /// The job has completed, but its output is not UTF-8, which a result cannot hold.
+  case outputNotText = "output_not_text"
 
   /// Reads the cause of a JSON-RPC error object; `nil` if it has none of these.
   package init?(of error: JSON) {

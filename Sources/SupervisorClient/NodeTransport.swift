@@ -56,6 +56,7 @@ actor NodeTransport {
   private var openConnections: [ObjectIdentifier: HTTPClientConnection] = [:]
   /// The index of the endpoint that requests try first.
   private var preferred = 0
+  private var responders: Set<Endpoint> = []
   private var isClosed = false
   private let onNotice: @Sendable (ClientNotice) -> Void
 
@@ -72,6 +73,9 @@ actor NodeTransport {
     self.limits = limits
     self.onNotice = onNotice
   }
+
+  /// Whether any endpoint has ever sent a response, even an error.
+  var hasResponses: Bool { !responders.isEmpty }
 
   nonisolated var endpointCount: Int { endpoints.count }
   nonisolated func endpoint(_ number: Int) -> Endpoint { endpoints[number % endpoints.count] }
@@ -257,7 +261,9 @@ actor NodeTransport {
       await connection.close()
     }
     switch outcome {
-    case .success(let answer): return answer
+    case .success(let answer):
+      if responders.insert(endpoint).inserted { limits.retries.onFirstResponse(endpoint) }
+      return answer
     case .failure(.lost(let reason)): throw .connectionLost(endpoint: endpoint, reason: reason)
     case .failure(.notSecured(let reason)): throw .notSecured(endpoint: endpoint, reason: reason)
     case .failure(.malformed(let reason)): throw .invalidAnswer(endpoint: endpoint, reason: reason)

@@ -6,8 +6,16 @@ extension SupervisorClient {
   // MARK: Jobs
 
   /// Runs a job and waits for its result, also through a failover or a restart.
-  public func run(_ job: Job) async throws(ClientError) -> JobResult {
-    try await decoding("job.run", ["job": job.json]) { Self.result($0, of: job.id) }
+  /// - Throws: `ClientError.rpc` with the code -32008 if the job completed, but its output is truncated, masked or not
+  ///   UTF-8.
+  public func run(_ job: Job) async throws(ClientError) -> JobResult { try await run(job, allowPartial: false) }
+
+  /// Like `run(_:)`.
+  /// - Parameter allowPartial: whether such output counts as a success.
+  public func run(_ job: Job, allowPartial: Bool) async throws(ClientError) -> JobResult {
+    var params: JSONObject = ["job": job.json, "defaults": true]
+    if allowPartial { params["allow_partial"] = true }
+    return try await decoding("job.run", .object(params)) { Self.result($0, of: job.id) }
   }
 
   /// Queues a job without waiting for it, and returns its id.
@@ -34,7 +42,7 @@ extension SupervisorClient {
   /// Stores a job without queueing it, and returns its id.
   @discardableResult
   public func create(_ job: Job) async throws(ClientError) -> String {
-    try await decoding("jobs.create", ["job": job.json]) { $0.stringValue }
+    try await decoding("jobs.create", ["job": job.json, "defaults": true]) { $0.stringValue }
   }
 
   /// Queues a created job.
@@ -56,8 +64,18 @@ extension SupervisorClient {
   }
 
   /// Waits for a job to end, also through a failover or a restart.
+  /// - Throws: `ClientError.rpc` with the code -32008 if the job completed, but its output is truncated, masked or not
+  ///   UTF-8.
   public func result(ofJob id: String) async throws(ClientError) -> JobResult {
-    try await decoding("job.result", ["job_id": .string(id)]) { Self.result($0, of: id) }
+    try await result(ofJob: id, allowPartial: false)
+  }
+
+  /// Like `result(ofJob:)`.
+  /// - Parameter allowPartial: whether such output counts as a success.
+  public func result(ofJob id: String, allowPartial: Bool) async throws(ClientError) -> JobResult {
+    var params: JSONObject = ["job_id": .string(id)]
+    if allowPartial { params["allow_partial"] = true }
+    return try await decoding("job.result", .object(params)) { Self.result($0, of: id) }
   }
 
   /// Lists all jobs, without their options. For many jobs, call `jobs.query` instead.

@@ -15,6 +15,7 @@ extension SupervisorClient {
     // If `job.run` is continued as `job.result`, pass `wait_seconds` on, so that the wait still has a limit.
     var retryParams = statusParams.objectValue ?? [:]
     retryParams["wait_seconds"] = params.callFields["wait_seconds"]
+    retryParams["allow_partial"] = params.callFields["allow_partial"]
     let deadline = timeout.map { SuspendingClock.now + $0 }
     var wait = JobWait(method, job: job, endpoints: transport.endpointCount)
     let state = WaitState()

@@ -35,12 +35,22 @@ public actor SupervisorClient {
     public var checkTime: Duration = .milliseconds(1500)
     /// Returns after how long to repeat a call that a node has refused unread; `nil` to fail. It is asked up to five times.
     package var pauseAfterRefusal: @Sendable (ClientError) -> Duration? = { _ in nil }
-    package var patience: Patience?
+    /// For how long a call without a timeout is repeated during an outage, where that is safe; zero never repeats it.
+    /// It applies once a node has responded to this client, so a wrong address fails immediately.
+    public var patience: Duration = .seconds(60)
+    package var retries = Retries()
     /// Whether the outage that `jobs.submit` reports for its only job fails the call, so that it tries other endpoints.
     package var failsOverSingleJobs = false
 
     /// Creates the default limits.
     public init() {}
+
+    /// For a caller that repeats its calls by itself.
+    package static var withoutPatience: Limits {
+      var limits = Limits()
+      limits.patience = .zero
+      return limits
+    }
   }
 
   nonisolated let loop: EventLoop
@@ -51,8 +61,8 @@ public actor SupervisorClient {
   private var lastID: Int64 = 0
   /// The result of the first `fileLimits()`.
   var knownFileLimits: FileLimits?
-  /// Since when each method has been failing, so that a caller's own retries do not multiply the patience.
-  var outageStarts: [String: ContinuousClock.Instant] = [:]
+  /// From when to when each method has been failing, so that a caller's own retries do not multiply the patience.
+  var outages: [String: ClosedRange<ContinuousClock.Instant>] = [:]
 
   /// Creates a client. Connections are opened on demand.
   /// - Parameters:
@@ -93,7 +103,7 @@ public actor SupervisorClient {
   /// (`MethodSets`) also fail over when the connection is lost in flight, the node cannot reach the owner or is
   /// unavailable (JSON-RPC -32005, -32009, HTTP 503), or a proxy fails (502, 504). They also go to the next endpoint
   /// after `Limits.hedgeDelay` of silence; the first response wins. Each endpoint is tried once, or up to three times
-  /// if a connection ends during the TLS handshake.
+  /// if a connection ends during the TLS handshake. Without a `timeout`, all that is repeated for `Limits.patience`.
   ///
   /// `job.run` and `job.result` wait as long as their job takes, even if nodes are lost (`JobWait`), and have no idle
   /// timeout. In a long poll such as `events.list`, the `wait_seconds` parameter extends the idle timeout by that much.
@@ -111,7 +121,7 @@ public actor SupervisorClient {
   public func answer(
     to method: String, _ params: JSON = .null, timeout: Duration? = nil
   ) async throws(ClientError) -> Answer {
-    if let patience = limits.patience, timeout == nil { return try await answer(to: method, params, with: patience) }
+    if limits.patience > .zero, timeout == nil { return try await patientAnswer(to: method, params) }
     return try await answerOnce(to: method, params, timeout: timeout)
   }
 
@@ -152,7 +162,9 @@ public actor SupervisorClient {
     try await transport.send(request) { (answer, endpoint) throws(ClientError) in
       let json = try RPCAnswer.json(answer, from: endpoint)
       let result = try RPCAnswer.outcome(json, id: id, status: answer.status, from: endpoint).get()
-      if isSingleJob, let outage = Self.outage(among: result) { throw outage }
+      if isSingleJob, let outage = Self.refusals(among: result).first(where: { $0.allowsFailover(isSafe: true) }) {
+        throw outage
+      }
       let names = answer.unreachable.split(separator: ",").map { $0.trimming { $0 == " " || $0 == "\t" } }
       return Answer(result: result, unreachable: names.filter { !$0.isEmpty })
     }

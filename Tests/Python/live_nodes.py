@@ -20,6 +20,8 @@ KEY = "admin-key-for-tests-only"
 # Only a failing test waits this long.
 PATIENCE = float(os.environ.get("HERO_TEST_PATIENCE", 120))
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("HERO_", "PG"))}
+# A test of an outage's error must not wait for it to pass. An empty value restores the default.
+ENVIRONMENT["HERO_PATIENCE"] = "0"
 # Below the ports of the Swift tests, which stay unreserved while a server of theirs is down.
 PORTS = range(8200, 10000)
 

@@ -35,14 +35,16 @@ struct CallTests {
     } _: { fixture in
       try await fixture.server.listen(atSocket: path, for: [geteuid()])
       let client = SupervisorClient(
-        endpoints: [Endpoint(socket: "\(path).none"), Endpoint(socket: path)], loop: fixture.loop)
+        endpoints: [Endpoint(socket: "\(path).none"), Endpoint(socket: path)], loop: fixture.loop,
+        limits: .withoutPatience)
       for _ in 0..<2 {
         let result = try await client.call("list_runners")
         #expect(result == [.string("uid \(geteuid())"), "localhost"])
       }
       #expect(await fixture.server.statistics.accepted == 1)
       await client.close()
-      let nobody = SupervisorClient(endpoints: [Endpoint(socket: "\(path).none")], loop: fixture.loop)
+      let nobody = SupervisorClient(
+        endpoints: [Endpoint(socket: "\(path).none")], loop: fixture.loop, limits: .withoutPatience)
       let error = try await failure { try await nobody.call("list_runners") }
       #expect("\(error)" == "cannot reach a node at unix:\(path).none: no such file or directory")
       await nobody.close()

@@ -15,7 +15,8 @@ struct ClientFixture {
 
   func client(secret: String? = nil, path: String = "/") -> SupervisorClient {
     SupervisorClient(
-      endpoints: [Endpoint(host: endpoint.host, port: endpoint.port, path: path)], secret: secret, loop: loop)
+      endpoints: [Endpoint(host: endpoint.host, port: endpoint.port, path: path)], secret: secret, loop: loop,
+      limits: .withoutPatience)
   }
 
   /// An endpoint where nobody listens.

@@ -14,7 +14,7 @@ struct FailoverTests {
       reply(request) { _ in "served" }
     } _: { fixture in
       let dead = try await fixture.closedEndpoint()
-      let client = SupervisorClient(endpoints: [dead, fixture.endpoint], loop: fixture.loop)
+      let client = SupervisorClient(endpoints: [dead, fixture.endpoint], loop: fixture.loop, limits: .withoutPatience)
       let result1 = try await client.call("x")
       #expect(result1 == "served")
       let result2 = try await client.call("x")
@@ -29,7 +29,7 @@ struct FailoverTests {
     try await ClientFixture.run { request in
       reply(request) { _ in "served" }
     } _: { fixture in
-      var limits = SupervisorClient.Limits()
+      var limits = SupervisorClient.Limits.withoutPatience
       limits.connectTimeout = .seconds(3600)
       for _ in 0..<20 {
         let dead = try await fixture.closedEndpoint()
@@ -48,7 +48,7 @@ struct FailoverTests {
     } _: { fixture in
       let first = try await fixture.closedEndpoint()
       let second = try await fixture.closedEndpoint()
-      let client = SupervisorClient(endpoints: [first, second], loop: fixture.loop)
+      let client = SupervisorClient(endpoints: [first, second], loop: fixture.loop, limits: .withoutPatience)
       let error = try await failure { try await client.call("x") }
       #expect(
         error
@@ -76,7 +76,7 @@ struct FailoverTests {
         }
         return (listener, Endpoint(host: "127.0.0.1", port: listener.localAddress!.port))
       }
-      let client = SupervisorClient(endpoints: [endpoint, fixture.endpoint], loop: loop)
+      let client = SupervisorClient(endpoints: [endpoint, fixture.endpoint], loop: loop, limits: .withoutPatience)
       let error = try await failure { try await client.call("job.stop") }
       #expect(error == .connectionLost(endpoint: endpoint, reason: "connection reset by peer"))
       #expect(await fixture.server.statistics.requests == 0)
@@ -85,7 +85,8 @@ struct FailoverTests {
       #expect(calls.withLock { $0 } == 2)
 
       // With nobody else to turn to, the error says that the call may have been carried out.
-      let alone = SupervisorClient(endpoints: [endpoint, try await fixture.closedEndpoint()], loop: loop)
+      let alone = SupervisorClient(
+        endpoints: [endpoint, try await fixture.closedEndpoint()], loop: loop, limits: .withoutPatience)
       let uncertain = try await failure { try await alone.call("jobs.create") }
       #expect(uncertain == .connectionLost(endpoint: endpoint, reason: "connection reset by peer"))
       await alone.close()
@@ -106,7 +107,7 @@ struct FailoverTests {
         }
         return (listener, Endpoint(host: "127.0.0.1", port: listener.localAddress!.port))
       }
-      let client = SupervisorClient(endpoints: [endpoint, fixture.endpoint], loop: loop)
+      let client = SupervisorClient(endpoints: [endpoint, fixture.endpoint], loop: loop, limits: .withoutPatience)
       let lost = ClientError.connectionLost(endpoint: endpoint, reason: "connection reset by peer")
       await #expect(throws: lost) { _ = try await client.batch([("job.status", .null), ("job.stop", .null)]) }
       #expect(await fixture.server.statistics.requests == 0)
@@ -134,7 +135,8 @@ struct FailoverTests {
         reply(request) { _ in "served" }
       } _: { second in
         for (method, isServed) in [("job.stop", false), ("job.status", true), ("jobs.create", true)] {
-          let client = SupervisorClient(endpoints: [first.endpoint, second.endpoint], loop: first.loop)
+          let client = SupervisorClient(
+            endpoints: [first.endpoint, second.endpoint], loop: first.loop, limits: .withoutPatience)
           let result: JSON? = try? await client.call(method)
           #expect((result == "served") == isServed, "\(method)")
           await client.close()
@@ -143,7 +145,7 @@ struct FailoverTests {
 
         // Where nobody answers better, the reason is what the node said, not that others are away.
         let dead = try await first.closedEndpoint()
-        let client = SupervisorClient(endpoints: [first.endpoint, dead], loop: first.loop)
+        let client = SupervisorClient(endpoints: [first.endpoint, dead], loop: first.loop, limits: .withoutPatience)
         let error = try await failure { try await client.call("job.status") }
         switch error {
         case .rpc(let code, _, _): #expect([-32005, -32009].contains(code))
@@ -163,7 +165,8 @@ struct FailoverTests {
       try await ClientFixture.run { request in
         reply(request) { _ in "served" }
       } _: { second in
-        let client = SupervisorClient(endpoints: [first.endpoint, second.endpoint], loop: first.loop)
+        let client = SupervisorClient(
+          endpoints: [first.endpoint, second.endpoint], loop: first.loop, limits: .withoutPatience)
         await #expect(throws: ClientError.rpc(code: -32002, message: "No job", data: nil)) {
           _ = try await client.call("job.status")
         }

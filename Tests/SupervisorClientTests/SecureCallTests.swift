@@ -29,7 +29,8 @@ struct SecureCallTests {
       return reply(request) { $0["params"] == ["long"] ? .string(long) : "short" }
     } _: { fixture in
       let client = SupervisorClient(
-        endpoints: [fixture.endpoint], secret: "s3cret", tls: try context(), loop: fixture.loop)
+        endpoints: [fixture.endpoint], secret: "s3cret", tls: try context(), loop: fixture.loop,
+        limits: .withoutPatience)
       for _ in 0..<10 {
         #expect(try await client.call("x") == "short")
         #expect(try await client.call("x", ["long"]) == .string(long))
@@ -60,7 +61,8 @@ struct SecureCallTests {
         Issue.record("a request came")
         return reply(request) { _ in "served" }
       } _: { fixture in
-        let client = SupervisorClient(endpoints: [fixture.endpoint], tls: own, loop: fixture.loop)
+        let client = SupervisorClient(
+          endpoints: [fixture.endpoint], tls: own, loop: fixture.loop, limits: .withoutPatience)
         let error = await failure(client)
         #expect(error == .notSecured(endpoint: fixture.endpoint, reason: expected))
         #expect(error?.description == "cannot make a secure connection to \(fixture.endpoint): \(expected)")
@@ -80,14 +82,16 @@ struct SecureCallTests {
       } _: { fixture in
         let dead = try await fixture.closedEndpoint()
         let client = SupervisorClient(
-          endpoints: [dead, stranger.endpoint, fixture.endpoint], tls: try context(), loop: fixture.loop)
+          endpoints: [dead, stranger.endpoint, fixture.endpoint], tls: try context(), loop: fixture.loop,
+          limits: .withoutPatience)
         // Not one that may be made twice.
         #expect(try await client.call("job.stop") == "served")
         #expect(try await client.call("job.stop") == "served")
         #expect(await fixture.server.statistics.accepted == 1)
         await client.close()
 
-        let lost = SupervisorClient(endpoints: [stranger.endpoint, dead], tls: try context(), loop: fixture.loop)
+        let lost = SupervisorClient(
+          endpoints: [stranger.endpoint, dead], tls: try context(), loop: fixture.loop, limits: .withoutPatience)
         #expect(
           await failure(lost)
             == .notSecured(
@@ -103,11 +107,13 @@ struct SecureCallTests {
     try await ClientFixture.run(tls: authority.server(clients: authority.trusted())) { request in
       reply(request) { _ in "served" }
     } _: { fixture in
-      let anonymous = SupervisorClient(endpoints: [fixture.endpoint], tls: try context(), loop: fixture.loop)
+      let anonymous = SupervisorClient(
+        endpoints: [fixture.endpoint], tls: try context(), loop: fixture.loop, limits: .withoutPatience)
       #expect(await failure(anonymous) == .notSecured(endpoint: fixture.endpoint, reason: .refused(alert: 116)))
       await anonymous.close()
       let known = SupervisorClient(
-        endpoints: [fixture.endpoint], tls: try context(identity: authority.client().identity), loop: fixture.loop)
+        endpoints: [fixture.endpoint], tls: try context(identity: authority.client().identity), loop: fixture.loop,
+        limits: .withoutPatience)
       #expect(try await known.call("job.stop") == "served")
       await known.close()
     }
@@ -119,7 +125,8 @@ struct SecureCallTests {
       reply(request) { _ in "served" }
     } _: { fixture in
       let secure = Endpoint(host: "127.0.0.1", port: fixture.endpoint.port, isSecure: true)
-      let client = SupervisorClient(endpoints: [secure], tls: try context(), loop: fixture.loop)
+      let client = SupervisorClient(
+        endpoints: [secure], tls: try context(), loop: fixture.loop, limits: .withoutPatience)
       #expect(await failure(client) == .notSecured(endpoint: secure, reason: .notTLS))
       await client.close()
     }
@@ -127,7 +134,7 @@ struct SecureCallTests {
       reply(request) { _ in "served" }
     } _: { fixture in
       let plain = Endpoint(host: "127.0.0.1", port: fixture.endpoint.port)
-      let client = SupervisorClient(endpoints: [plain], loop: fixture.loop)
+      let client = SupervisorClient(endpoints: [plain], loop: fixture.loop, limits: .withoutPatience)
       guard case .httpStatus(_, 400, let reason)? = await failure(client) else {
         Issue.record("the node did not say what is wrong")
         return
@@ -151,7 +158,7 @@ struct SecureCallTests {
         listener.pause()
         return listener.localAddress!.port
       }
-      var limits = SupervisorClient.Limits()
+      var limits = SupervisorClient.Limits.withoutPatience
       limits.connectTimeout = .milliseconds(100)
       let endpoint = Endpoint(host: "127.0.0.1", port: port, isSecure: true)
       let client = SupervisorClient(endpoints: [endpoint], tls: try context(), loop: loop, limits: limits)

@@ -25,7 +25,7 @@ struct SilenceTests {
   }
 
   private static var limits: SupervisorClient.Limits {
-    var limits = SupervisorClient.Limits()
+    var limits = SupervisorClient.Limits.withoutPatience
     limits.hedgeDelay = .milliseconds(50)
     limits.idleTimeout = .milliseconds(200)
     limits.waitCheck = .milliseconds(50)
@@ -90,7 +90,7 @@ struct SilenceTests {
       // The timeout applies to the other endpoint as well, which may need a longer one on a busy machine.
       for timeout in [Duration.milliseconds(100), .seconds(1), .seconds(4)] where answer == nil {
         let notices = Mutex<[ClientNotice]>([])
-        var limits = SupervisorClient.Limits()
+        var limits = SupervisorClient.Limits.withoutPatience
         limits.connectTimeout = timeout
         let client = SupervisorClient(
           endpoints: [silent, fixture.endpoint], loop: fixture.loop, limits: limits

@@ -32,7 +32,7 @@ struct ClusterStatusCommand: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
 
   func run() async throws {
-    let node = try NodeConnection.open(client)
+    let node = try NodeConnection.open(client, reportsOutages: true)
     var status = try await node.call("cluster.status", .array([]))
     if let problems = try await Self.problems(node), var fields = status.objectValue {
       fields["problems"] = problems

@@ -20,6 +20,7 @@ struct ClusterTop: AsyncParsableCommand {
       """)
 
   @OptionGroup var client: ClientOptions
+  @OptionGroup var partial: PartialFlag
 
   func run() async throws {
     let node = try NodeConnection.open(client)
@@ -28,8 +29,8 @@ struct ClusterTop: AsyncParsableCommand {
       let events = try await node.call("events.list", ["limit": 1000, "kinds": ["job.failed", "job.timeout"]])
       failures.add(events["events"]?.elements ?? [])
       let (nodes, missing) = try await loads(node, failures.count(now: .now))
-      missing.warn()
-      return StandardStreams.out(client.json ? JSON.array(nodes.map(\.json)).pretty() : NodeLoad.table(nodes))
+      StandardStreams.out(client.json ? JSON.array(nodes.map(\.json)).pretty() : NodeLoad.table(nodes))
+      return try partial.check(missing)
     }
     try await Watch(node: node).run { (events) throws(CommandFailure) in
       failures.add(events)

@@ -23,7 +23,7 @@ struct HealthCommand: AsyncParsableCommand {
   private static let timeout = Duration.seconds(5)
 
   func run() async throws {
-    let node = try NodeConnection.open(client)
+    let node = try NodeConnection.open(client, reportsOutages: true)
     let (isHealthy, message) = await probe(node)
     if client.json { StandardStreams.out(json: ["ok": .bool(isHealthy), "message": .string(message)]) }
     guard isHealthy else { throw CommandFailure.failed(message.printable()) }

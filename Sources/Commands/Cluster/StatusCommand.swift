@@ -35,7 +35,7 @@ struct StatusCommand: AsyncParsableCommand {
         "status takes no name, got \(quoted(name)); to see one thing, use one of these:",
         hints: commands.map { Self.command($0, name) })
     }
-    let answer = try await NodeConnection.open(client).answer(to: "cluster.attention", .array([]))
+    let answer = try await NodeConnection.open(client, reportsOutages: true).answer(to: "cluster.attention", .array([]))
     guard let items = answer.result["items"]?.arrayValue else {
       throw CommandFailure.unexpected("cluster.attention", answer.result)
     }

@@ -46,7 +46,7 @@ struct ClientOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       "While nodes or the database are unavailable, repeat calls for this long where that is safe; then exit with 3. "
-        + "(default: $HERO_PATIENCE, or 0)", valueName: "time"))
+        + "(default: $HERO_PATIENCE, or 60s once a node has responded there)", valueName: "time"))
   var patience: String?
 
   @Flag(help: "Print JSON.")
@@ -66,7 +66,7 @@ struct ClientOptions: ParsableArguments {
   /// The default API address, used when no endpoint is given and the data directory shows no sign of a node.
   private static let defaultEndpoint = "\(HostPort.defaultAPI)"
 
-  /// Returns `nil` if calls are not to be repeated.
+  /// Returns `nil` if the user has not chosen one.
   func patienceTime(_ environment: [String: String]) throws(CommandFailure) -> Duration? {
     guard let text = patience ?? environment["HERO_PATIENCE"].flatMap({ $0.isEmpty ? nil : $0 }) else { return nil }
     let name = patience == nil ? "HERO_PATIENCE" : "--patience"
@@ -74,7 +74,7 @@ struct ClientOptions: ParsableArguments {
     guard (0...365 * 86_400).contains(seconds) else {
       throw FlagValue.invalid(name, text, "a time of at most 365 days")
     }
-    return seconds > 0 ? .seconds(seconds) : nil
+    return .seconds(seconds)
   }
 
   func namedEndpoints(_ environment: [String: String]) -> [String] {

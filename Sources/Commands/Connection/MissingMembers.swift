@@ -2,8 +2,7 @@ import SupervisorClient
 import Synchronization
 import Terminal
 
-/// Collects the unreachable members whose data is missing from a cluster-wide response. The warning goes to standard
-/// error, so that scripts still get the partial result on standard output.
+/// Collects the unreachable members whose data is missing from a cluster-wide response.
 struct MissingMembers {
   private var names: [String] = []
   var isEmpty: Bool { names.isEmpty }
@@ -36,16 +35,11 @@ struct MissingMembers {
 
   /// Returns the warning as a line, or `nil` if no member is missing.
   func text(one: String = "its data is missing", several: String = "their data is missing") -> String? {
-    guard !names.isEmpty else { return nil }
-    let list = names.joined(separator: ", ").printable()
-    return "\(list) cannot be reached; \(names.count == 1 ? one : several)\n"
+    gaps(one: one, several: several).first.map { "\($0.printable())\n" }
   }
-}
 
-extension SupervisorClient.Answer {
-  /// Warns about unreachable members and returns the response unchanged.
-  func warnIfIncomplete() -> SupervisorClient.Answer {
-    MissingMembers(self).warn()
-    return self
+  /// Describes what is missing, for a `Shortfall`.
+  func gaps(one: String, several: String) -> [String] {
+    names.isEmpty ? [] : ["\(names.joined(separator: ", ")) cannot be reached; \(names.count == 1 ? one : several)"]
   }
 }

@@ -15,7 +15,7 @@ struct NodeConnection: Sendable {
   private let quietClient: SupervisorClient
   private let endpoints: [Endpoint]
   private let hasKey: Bool
-  private let isPatient: Bool
+  private let patience: Patience
   /// Whether all calls wait for the database, as long polls do.
   var waitsForDatabase = false
   /// For how long a command that follows logs or events waits for a failover. It waits for the database without a
@@ -23,12 +23,16 @@ struct NodeConnection: Sendable {
   private static let followerPatience = Duration.seconds(30)
   private static let retryWarningThrottle = Mutex(LogThrottle(interval: followerPatience))
 
+  /// Why calls are repeated during an outage.
+  private enum Patience { case none, byDefault, requested }
+
   /// Prepares the connection; nothing is sent before the first call.
   /// - Parameter waitsForRateLimit: whether a call waits briefly for the key's rate limit.
   /// - Parameter repeatsCalls: `false` for a command that repeats its calls by itself, whatever the user's patience is.
-  static func open(_ options: ClientOptions, waitsForRateLimit: Bool = true, repeatsCalls: Bool = true)
-    throws(CommandFailure) -> NodeConnection
-  {
+  /// - Parameter reportsOutages: whether the command is there to diagnose an outage, and so waits only on request.
+  static func open(
+    _ options: ClientOptions, waitsForRateLimit: Bool = true, repeatsCalls: Bool = true, reportsOutages: Bool = false
+  ) throws(CommandFailure) -> NodeConnection {
     var environment = processEnvironment()
     let profile = try options.selectProfile(&environment) ?? options.ownNode(environment)
     var options = options
@@ -49,15 +53,23 @@ struct NodeConnection: Sendable {
     }
     loop.start()
     let trace = environment["TRACEPARENT"]
-    var (limits, quietLimits) = (SupervisorClient.Limits(), SupervisorClient.Limits())
+    var (limits, quietLimits) = (SupervisorClient.Limits(), SupervisorClient.Limits.withoutPatience)
     if waitsForRateLimit {
       limits.failsOverSingleJobs = true
       limits.pauseAfterRefusal = { pauseForRateLimit(after: $0) }
       // The command's own call goes before concurrent auxiliary ones.
       quietLimits.pauseAfterRefusal = { pauseForRateLimit(after: $0).map { $0 + .milliseconds(100) } }
     }
-    if let time = try options.patienceTime(environment), repeatsCalls {
-      limits.patience = SupervisorClient.Patience(time) { warnOfRetry(after: "\($0)") }
+    let requested = try options.patienceTime(environment)
+    limits.patience = repeatsCalls ? requested ?? (reportsOutages ? .zero : limits.patience) : .zero
+    let patience: Patience = limits.patience == .zero ? .none : requested == nil ? .byDefault : .requested
+    limits.retries.areRequested = patience == .requested
+    let duration = patience == .byDefault ? " for up to \(limits.patience.components.seconds) s (--patience)" : ""
+    limits.retries.onRetry = { warnOfRetry(after: "\($0)", duration) }
+    if patience == .byDefault {
+      let known = KnownEndpoints(environment: environment)
+      limits.retries.isNodeKnown = { [endpoints] in endpoints.contains(where: known.contains) }
+      limits.retries.onFirstResponse = { known.insert($0) }
     }
     let quietClient = SupervisorClient(
       endpoints: endpoints, secret: secret?.reveal(), tls: tls, loop: loop, limits: quietLimits, traceparent: trace)
@@ -69,7 +81,7 @@ struct NodeConnection: Sendable {
     }
     return NodeConnection(
       loop: loop, client: client, quietClient: quietClient, endpoints: endpoints, hasKey: secret != nil,
-      isPatient: limits.patience != nil)
+      patience: patience)
   }
 
   /// Whether the socket's directory has the same owner as `admin.secret` in `dataDirectory`.
@@ -85,7 +97,7 @@ struct NodeConnection: Sendable {
   var silent: NodeConnection {
     NodeConnection(
       loop: loop, client: quietClient, quietClient: quietClient, endpoints: endpoints, hasKey: hasKey,
-      isPatient: isPatient)
+      patience: patience)
   }
 
   /// Calls a method; several calls may be under way. Without a timeout it waits as long as it takes.
@@ -121,10 +133,25 @@ struct NodeConnection: Sendable {
     }
   }
 
+  /// Calls `job.run` or `job.result`. Output that the node has changed is returned as the job's `success`, with the
+  /// number of secrets that were `masked`. A command prints it, and restores from the log what it can.
+  func result(of method: String, _ params: JSON) async throws(CommandFailure) -> JSON {
+    do throws(ClientError) {
+      let answer = try await client.answer(to: method, params)
+      if MethodSets.checkingIDs.contains(method) { MissingMembers(answer).warnOfUncheckedIDs() }
+      return answer.result
+    } catch {
+      guard case .rpc(ErrorCode.responseTooBig, _, let data?) = error, let output = data["output"] else {
+        throw failure(error, calling: method)
+      }
+      return ["success": output, "masked": data["masked"] ?? .null]
+    }
+  }
+
   /// Warns once for an outage, although each followed stream meets it.
-  private static func warnOfRetry(after failure: String) {
+  private static func warnOfRetry(after failure: String, _ duration: String = "") {
     guard retryWarningThrottle.withLock({ $0.admit() }) != nil else { return }
-    StandardStreams.error("warning: \(failure.printable()); retrying\n")
+    StandardStreams.error("warning: \(failure.printable()); retrying\(duration)\n")
   }
 
   /// Returns the `status` field of a job.
@@ -141,7 +168,9 @@ struct NodeConnection: Sendable {
   func failure(_ error: ClientError, calling method: String) -> CommandFailure {
     var failure = CommandFailure(error, calling: method, endpoints: endpoints.map { "\($0)" }, hasKey: hasKey)
     // A script that waits must be able to tell an outage from a refusal.
-    if isPatient, error.isTransient {
+    let isRepeated = MethodSets.repeatable.contains(method) || ["job.run", "template.run"].contains(method)
+    let hasWaited = patience == .byDefault && client !== quietClient && isRepeated && !error.isLastingRefusal
+    if patience == .requested && error.isTransient || hasWaited && failure.isTransient {
       failure.status = .unreachable
       if MethodSets.repeatable.contains(method) {
         failure.hints.append("the outage has outlasted --patience or HERO_PATIENCE")

@@ -23,12 +23,12 @@ struct RPCCommand: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Argument(help: "The method, such as job.status.") var method: String
   @Argument(help: "The parameters, a JSON array or object; - reads them from standard input.") var params: String = "[]"
+  @OptionGroup var partial: PartialFlag
 
   func run() async throws {
     let (node, params) = (try NodeConnection.open(client, waitsForRateLimit: false), try parsedParams())
-    do throws(ClientError) {
-      StandardStreams.out(json: try await node.client.answer(to: method, params).warnIfIncomplete().result)
-    } catch {
+    let answer: SupervisorClient.Answer
+    do throws(ClientError) { answer = try await node.client.answer(to: method, params) } catch {
       var failure = node.failure(error, calling: method)
       // The user of this command works with the API's fields, not with flags.
       if case .rpc(let code, let message, let data) = error {
@@ -38,6 +38,10 @@ struct RPCCommand: AsyncParsableCommand {
       }
       throw failure
     }
+    StandardStreams.out(json: answer.result)
+    // A submission is whole without those members, and a failure would make a script repeat it.
+    let isSubmission = MethodSets.checkingIDs.contains(method) || method == "template.run"
+    if isSubmission { MissingMembers(answer).warnOfUncheckedIDs() } else { try partial.check(answer) }
   }
 
   private func parsedParams() throws(CommandFailure) -> JSON {

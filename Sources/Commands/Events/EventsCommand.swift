@@ -27,6 +27,7 @@ struct EventsCommand: AsyncParsableCommand {
       ["created", "queued", "started", "requeued", "completed", "failed", "timeout"].map { "job.\($0)" }))
   var kind: [String] = []
   @Option(name: .shortAndLong, help: ArgumentHelp("How many past events to print.", valueName: "events")) var limit = 20
+  @OptionGroup var partial: PartialFlag
 
   func validate() throws {
     if !(1...1000).contains(limit) { throw ValidationError("--limit must be 1-1000, got \(limit)") }
@@ -44,7 +45,8 @@ struct EventsCommand: AsyncParsableCommand {
       }
       let gaps = page["gaps"]?.elements ?? []
       if gaps != previousGaps, !gaps.isEmpty {
-        StandardStreams.error("hero-supervisor: events are missing from \(gaps.map(\.cell).joined(separator: ", "))\n")
+        let gap = "events are missing from \(gaps.map(\.cell).joined(separator: ", "))"
+        try Shortfall([gap], isAllowed: follow || partial.allowPartial).check()
       }
       (cursor, previousGaps) = (page["cursor"], gaps)
     } while follow

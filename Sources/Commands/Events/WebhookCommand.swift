@@ -102,14 +102,19 @@ struct WebhookTest: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The webhook's name.") var name: String
+  @OptionGroup var partial: PartialFlag
 
   func run() async throws {
     let result = try await client.call("webhook.test", ["name": .string(name)])
     if client.json { StandardStreams.out(json: result) }
     guard let trials = result["nodes"]?.arrayValue else { throw CommandFailure.unexpected("webhook.test", result) }
-    for trial in trials where trial["delivered"]?.boolValue == nil {
-      StandardStreams.error("warning: node \(trial[cell: "node"]) was not tested: \(trial[cell: "problem"])\n")
+    let untested = trials.filter { $0["delivered"]?.boolValue == nil }.map {
+      "node \($0[cell: "node"]) was not tested: \($0[cell: "problem"])"
     }
+    try await Shortfall(untested, isAllowed: partial.allowPartial).check { try report(trials) }
+  }
+
+  private func report(_ trials: [JSON]) throws {
     let senders = trials.filter { $0["delivered"]?.boolValue == true }.map { $0[cell: "node"] }
     if !client.json, !senders.isEmpty {
       let origin = trials.count > 1 ? " from \(senders.joined(separator: ", "))" : ""
@@ -137,10 +142,15 @@ struct WebhookList: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @OptionGroup var lists: ListOptions
+  @OptionGroup var partial: PartialFlag
 
   func run() async throws {
-    let webhooks = try await NodeConnection.open(client).answer(to: "webhook.list", .array([])).warnIfIncomplete()
-      .result
+    let answer = try await NodeConnection.open(client).answer(to: "webhook.list", .array([]))
+    show(answer.result)
+    try partial.check(answer)
+  }
+
+  private func show(_ webhooks: JSON) {
     var seen: Set<String> = []
     for webhook in webhooks.elements where seen.insert(webhook[cell: "name"]).inserted {
       let missing = (webhook["missing_on"]?.elements ?? []).map(\.cell).joined(separator: ", ")
@@ -168,10 +178,17 @@ struct WebhookShow: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The webhook's name.") var name: String
+  @OptionGroup var partial: PartialFlag
 
   func run() async throws {
-    let answer = try await NodeConnection.open(client).answer(to: "webhook.list", .array([])).warnIfIncomplete()
-    let entries = try ListEntry.find("webhook", name, in: answer.result)
+    let answer = try await NodeConnection.open(client).answer(to: "webhook.list", .array([]))
+    let gaps = MissingMembers(answer).gaps(one: "its data is missing", several: "their data is missing")
+    try await Shortfall(gaps, isAllowed: partial.allowPartial).check {
+      show(try ListEntry.find("webhook", name, in: answer.result))
+    }
+  }
+
+  private func show(_ entries: [JSON]) {
     if client.json { return StandardStreams.out(json: .array(entries)) }
     for (index, entry) in entries.enumerated() {
       if index > 0 { StandardStreams.out("\n") }

@@ -3,27 +3,30 @@ import ExactText
 import JSONRPC
 import Terminal
 
-/// The flag of the commands that read or retry an array.
+/// The flags of the commands that read or retry an array.
 struct ArrayFlags: ParsableArguments {
-  @Flag(help: "Fail if jobs of an array are missing, instead of warning.") var mustExist = false
+  @Flag(help: "Exit with 0 even if jobs or output are missing.") var allowPartial = false
+  @Flag(help: "Do nothing, and exit with 2, if jobs of an array are missing.") var mustExist = false
 
-  func check(on node: NodeConnection) -> ArrayCheck { ArrayCheck(node: node, mustExist: mustExist) }
+  func check(on node: NodeConnection) -> ArrayCheck {
+    ArrayCheck(node: node, mustExist: mustExist, allowsPartial: allowPartial)
+  }
 }
 
 /// Reports the arrays that have fewer members than their `array_size`. Otherwise a part would pass for the whole.
 struct ArrayCheck: Sendable {
   let node: NodeConnection
-  let mustExist: Bool
+  var mustExist = false
+  var allowsPartial = false
 
   /// A context may hold any number of arrays.
   private static let mostNamed = 10
 
-  /// Lists the jobs of a context, and warns of missing members.
-  /// - Throws: instead of the warning, with `mustExist`.
-  func jobs(in context: String, fields: [String] = []) async throws(CommandFailure) -> JobQueryResults {
+  /// Lists the jobs of a context, and tells which members are missing.
+  /// - Throws: if any is, with `mustExist`.
+  func jobs(in context: String, fields: [String] = []) async throws(CommandFailure) -> (JobQueryResults, Shortfall) {
     let found = try await list(context, fields: fields)
-    try report(await gaps(in: found, of: context))
-    return found
+    return (found, try shortfall(await gaps(in: found, of: context)))
   }
 
   /// Lists the jobs of a context, with `array_size`.
@@ -44,11 +47,11 @@ struct ArrayCheck: Sendable {
     return whole.missing.isEmpty ? Self.gaps(among: whole.jobs) : gaps
   }
 
-  func report(_ gaps: [String]) throws(CommandFailure) {
-    guard let first = gaps.first else { return }
+  func shortfall(_ gaps: [String]) throws(CommandFailure) -> Shortfall {
+    guard let first = gaps.first else { return Shortfall() }
     let hint = "they were deleted or never submitted; repeating the submission with its --id creates them"
     if mustExist { throw .usage("--must-exist: \(first)", hints: gaps.dropFirst() + [hint]) }
-    StandardStreams.error(gaps.map { "warning: \($0)\n" }.joined() + "  \(hint)\n")
+    return Shortfall(gaps, hint: hint, isAllowed: allowsPartial)
   }
 
   /// Describes each incomplete array. Items may have been appended, so the largest size counts.

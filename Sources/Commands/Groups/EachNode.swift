@@ -22,11 +22,12 @@ struct EachNode {
     try await NamedDependencies(fields, on: node).expand(in: &template)
     try await node.completeRunner(of: &template.fields)
     await fields.warn(about: template, on: node)
-    let names = try await EachNode(.object(template.fields), on: node).select()
+    let (names, absent) = try await EachNode(.object(template.fields), on: node).select()
     if fields.id != nil, let notice = await template.adoptTimes(of: run.id(of: names[0]), on: node) {
       StandardStreams.error(notice)
     }
     try await fields.upload(into: &template, on: node)
+    try IgnoredInput.refuse(unlessAmong: [fields.flags.file, fields.files.stdin, client.secretFile])
     let members = names.map { name -> JobGraph.Member in
       var (job, variables) = (template.fields, template.fields["env_vars"]?.objectValue ?? [:])
       // Commands that take a run's id recognize its jobs by this.
@@ -38,6 +39,10 @@ struct EachNode {
     }
     var group = JobGroup(node: node, run: run, mayExist: fields.id != nil, source: .array, members: members)
     group.isByNode = true
+    group.shortfall = Shortfall(
+      absent,
+      hint: "the other nodes got the job; `hero-supervisor cluster forget NODE` drops one that is gone for good",
+      isAllowed: fields.timing.allowPartial)
     return group
   }
 
@@ -59,26 +64,34 @@ struct EachNode {
       ResourceAmounts(job["resources"], of: "--resource"))
   }
 
-  /// Returns the nodes that qualify, at least one, and names the others on standard error.
-  private func select() throws(CommandFailure) -> [String] {
-    var names: [String] = []
+  /// Returns the nodes that get a job, at least one, and says which others should but cannot. Those that the job is not
+  /// meant for are named on standard error.
+  private func select() throws(CommandFailure) -> (names: [String], absent: [String]) {
+    var (names, absent): ([String], [String]) = ([], [])
     for member in members {
-      if let reason = obstacle(at: member) {
-        StandardStreams.error("skipping node \(member[cell: "name"]): \(reason)\n")
+      let name = member[cell: "name"]
+      if let reason = mismatch(of: member) {
+        StandardStreams.error("skipping node \(name): \(reason)\n")
+      } else if let reason = absence(of: member) {
+        absent.append("node \(name) got no job: \(reason)")
       } else {
-        names.append(member[cell: "name"])
+        names.append(name)
       }
     }
-    if names.isEmpty { throw .failed("--each-node: no node qualifies") }
-    return names
+    if names.isEmpty { throw .failed("--each-node: no node qualifies", hints: absent) }
+    return (names, absent)
   }
 
-  private func obstacle(at member: JSON) -> String? {
-    let (name, labels) = (member[cell: "name"], NodeLabels(member["labels"]?.strings ?? []))
+  private func absence(of member: JSON) -> String? {
     guard ["alive", "suspect"].contains(member[cell: "state"]) else { return "it is down" }
-    if let term = terms.first(where: { !$0.isMet(by: labels) }) { return "its labels do not match \(term.text)" }
     if member["draining"]?.boolValue == true { return "it is drained" }
-    guard let usage = slots.first(where: { $0[cell: "node"] == name }) else { return "it does not respond" }
+    return slots.contains { $0[cell: "node"] == member[cell: "name"] } ? nil : "it does not respond"
+  }
+
+  private func mismatch(of member: JSON) -> String? {
+    let (name, labels) = (member[cell: "name"], NodeLabels(member["labels"]?.strings ?? []))
+    if let term = terms.first(where: { !$0.isMet(by: labels) }) { return "its labels do not match \(term.text)" }
+    guard absence(of: member) == nil, let usage = slots.first(where: { $0[cell: "node"] == name }) else { return nil }
     if usage["total"]?.intValue == 0 { return "it executes no jobs (jobs.slots is 0)" }
     let lacking = size.names.filter { size.number(of: $0) > usage["resources"]?[$0]?["total"]?.doubleValue ?? 0 }
     if !lacking.isEmpty { return "it has less than \(size.text(of: lacking))" }

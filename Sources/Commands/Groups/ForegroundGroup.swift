@@ -8,8 +8,8 @@ import Terminal
 /// Runs an array or a pipeline: shows its progress, prints the outputs in order and downloads the artifacts.
 final class ForegroundGroup: Sendable {
   private let group: JobGroup
-  private let printsJSON: Bool
-  private let stopsOnInterrupt: Bool
+  private let options: ForegroundOptions
+  private var printsJSON: Bool { options.printsJSON }
   /// `nil` leaves the artifacts where they are.
   private let destination: DownloadOptions?
   private let console = JobConsole()
@@ -18,22 +18,31 @@ final class ForegroundGroup: Sendable {
   /// How many members' outputs are fetched and held at a time.
   private static let maximumConcurrent = 16
 
-  init(_ group: JobGroup, printsJSON: Bool, stopsOnInterrupt: Bool, destination: DownloadOptions?) {
-    (self.group, self.printsJSON, self.stopsOnInterrupt) = (group, printsJSON, stopsOnInterrupt)
-    self.destination = destination
+  init(_ group: JobGroup, options: ForegroundOptions, destination: DownloadOptions?) {
+    (self.group, self.options, self.destination) = (group, options, destination)
   }
 
   func run() async throws {
+    let spared = options.stopsOnInterrupt == nil ? await group.earlierMembers() : []
     let submission = Task<Void, any Error> { try await group.submit() }
-    for signal in stopsOnInterrupt ? [SIGINT, SIGTERM, SIGHUP] : [SIGINT] {
-      await group.node.onSignal(signal) { Task { await self.interrupt(signal, submission) } }
+    for signal in options.signals {
+      await group.node.onSignal(signal) { Task { await self.interrupt(signal, submission, sparing: spared) } }
     }
-    try await submission.value
-    do throws(CommandFailure) { try await follow() } catch {
-      var failure = error
-      if failure.status == .unreachable { failure.hints.append("resume waiting with \(command("wait"))") }
-      throw failure
+    let submitted = await submission.result
+    await yieldToInterrupt()
+    try submitted.get()
+    try await group.shortfall.check {
+      do throws(CommandFailure) { try await follow() } catch {
+        var failure = error
+        if failure.status == .unreachable { failure.hints.append("resume waiting with \(command("wait"))") }
+        throw failure
+      }
     }
+  }
+
+  /// Never returns after a signal, since `interrupt` ends the program.
+  private func yieldToInterrupt() async {
+    while isInterrupted.load(ordering: .relaxed) { try? await Task.sleep(for: .seconds(1)) }
   }
 
   private func command(_ verb: String) -> String {
@@ -54,8 +63,7 @@ final class ForegroundGroup: Sendable {
     // The first failed job of each step.
     var failures: [(step: String?, job: JSON)] = []
     while let ends = try await watch.next() {
-      // `interrupt` ends the program.
-      while isInterrupted.load(ordering: .relaxed) { try? await Task.sleep(for: .seconds(1)) }
+      await yieldToInterrupt()
       let results = await results(of: ends)
       for first in stride(from: 0, to: ends.count, by: Self.maximumConcurrent) {
         let part = Array(ends[first...].prefix(Self.maximumConcurrent))
@@ -125,8 +133,11 @@ final class ForegroundGroup: Sendable {
     ]
     var results: [String: JSON] = [:]
     for job in (try? await group.node.call("jobs.query", query))?["jobs"]?.elements ?? [] {
+      let text = job["result"]?["success"]?.stringValue ?? ""
       // Such a result is only a notice; the output is in the log.
-      if MessageText.isResultNotice(job["result"]?["success"]?.cell ?? "") { continue }
+      if MessageText.isResultNotice(text) { continue }
+      // Only `job.result` tells whether a secret was masked.
+      if MaskCounts.mayApply(to: text.utf8) { continue }
       results[job[cell: "id"]] = job["result"]
     }
     return results
@@ -141,8 +152,10 @@ final class ForegroundGroup: Sendable {
       if member.step != nil { console.notice("step \(member.name): \(output.outcome)\n") }
       if member.step == nil || !output.isNotRun { output.print(to: console) }
     }
-    if let problem = output.problem { console.notice(problem.rendered) }
-    return output.problem == nil
+    guard let problem = output.problem else { return true }
+    let isAccepted = output.isPartial && options.acceptsPartial
+    console.notice(isAccepted ? problem.asWarning : problem.rendered)
+    return isAccepted
   }
 
   /// - Returns: the ids of the members whose artifacts are incomplete.
@@ -168,18 +181,30 @@ final class ForegroundGroup: Sendable {
   }
 
   /// A second signal exits immediately.
-  private func interrupt(_ signal: Int32, _ submission: Task<Void, any Error>) async {
-    if isInterrupted.exchange(true, ordering: .relaxed) || !stopsOnInterrupt {
-      let hints = ["wait for them with \(command("wait"))", "stop them with \(command("stop"))"]
+  /// - Parameter spared: the members that an earlier command has created.
+  private func interrupt(_ signal: Int32, _ submission: Task<Void, any Error>, sparing spared: Set<String>) async {
+    let own = group.members.map(\.id).filter { !spared.contains($0) }
+    let hints = ["wait for them with \(command("wait"))", "stop them with \(command("stop"))"]
+    if isInterrupted.exchange(true, ordering: .relaxed) || !options.stopsJob(isNew: !own.isEmpty) {
       console.notice(CommandFailure.failed("stopped waiting; the submitted jobs continue", hints: hints).rendered)
       exit(128 + signal)
     }
     console.notice("hero-supervisor: stopping the jobs; Ctrl-C again to stop waiting\n")
     submission.cancel()
     _ = await submission.result
-    let calls = JobCalls(node: group.node, printsJSON: false, listsJobs: false)
-    do throws(CommandFailure) { try await calls.stop(members: group.members.map(\.id), of: group.run.context) } catch {
+    do throws(CommandFailure) {
+      if group.source == .template {
+        try await group.node.stopAfterInterrupt(group.run.prefix)
+      } else {
+        let calls = JobCalls(node: group.node.silent, printsJSON: false, listsJobs: false)
+        try await calls.stop(members: own, of: group.run.context)
+      }
+    } catch {
       console.notice(error.rendered)
+    }
+    if !spared.isEmpty {
+      let message = "an earlier command has created \(counted(spared.count, "job")); those were not stopped"
+      console.notice(CommandFailure.failed(message, hints: hints).rendered)
     }
     exit(128 + signal)
   }

@@ -22,7 +22,8 @@ struct GroupOptions: ParsableArguments {
       valueName: "pattern"), completion: .file())
   var eachFile: [String] = []
 
-  @Flag(help: "Make a job for each node that is up and has the labels and resources.") var eachNode = false
+  @Flag(help: "Make a job for each node with the labels and resources. Exits with 1 if one is down or drained.")
+  var eachNode = false
 
   @Flag(help: "With --each-line: items end with NUL instead of a newline, as from find -print0.") var null = false
   @Flag(help: "With --each-line or --each-file: succeed without a job if the list is empty.") var allowEmpty = false
@@ -113,10 +114,14 @@ struct GroupOptions: ParsableArguments {
       try await call.setOptions(fields, resumes: resume)
       if resume { try await call.prepareToResume(choices) }
       if dryRun { return nil }
-      var earlier: String?
-      if !resume, let id = fields.id { earlier = await EarlierRun.note(ofJob: id, on: try NodeConnection.open(client)) }
-      let group = try await call.start()
-      if let earlier { StandardStreams.error(earlier) }
+      var status: JSON?
+      if let id = runID(fields) { status = await call.node.lookUp("job.status", ["job_id": .string(id)]) }
+      var group = try await call.start()
+      // Resuming has deleted whatever runs again.
+      group.isRepeatedRun = status?["status"]?.stringValue != nil
+      if !resume, let note = status.flatMap({ EarlierRun.note(ofJob: call.run.prefix, status: $0) }) {
+        StandardStreams.error(note)
+      }
       return group
     }
     if eachNode { return try await EachNode.group(fields, client) }
@@ -140,6 +145,9 @@ struct GroupOptions: ParsableArguments {
       StandardStreams.error(notice)
     }
     if items?.isEmpty == false { try await fields.upload(into: &template, on: node) }
+    if steps == nil {
+      try IgnoredInput.refuse(unlessAmong: [fields.flags.file, fields.files.stdin, eachLine, client.secretFile])
+    }
     let graph = try await steps?.graph(over: template, fields, on: node)
     var members = (graph ?? .array(items ?? [])).expanded(as: run, over: template.fields)
     let uploads = try await node.upload(

@@ -10,7 +10,7 @@ extension JobGroup {
   {
     let node = check.node
     guard await node.isGroup([id], after: failure) else { throw failure }
-    let found = try await check.jobs(in: id, fields: ["env_vars", "executor", "after"])
+    let (found, shortfall) = try await check.jobs(in: id, fields: ["env_vars", "executor", "after"])
     try found.requireAll(of: id)
     var byPosition: [GraphPosition: JSON] = [:]
     for job in found.jobs { if let position = GraphPosition(of: job, in: id) { byPosition[position] = job } }
@@ -25,6 +25,7 @@ extension JobGroup {
       return JobGraph.Member(expanded: fields, step: jobs[index].key.step, in: run)
     }
     return JobGroup(
-      node: node, run: run, mayExist: true, source: first.key.step == nil ? .array : .file(id), members: members)
+      node: node, run: run, mayExist: true, source: first.key.step == nil ? .array : .file(id), members: members,
+      shortfall: shortfall)
   }
 }

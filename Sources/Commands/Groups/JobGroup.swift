@@ -22,6 +22,10 @@ struct JobGroup: Sendable {
   var kept: Set<String> = []
   /// Whether each member runs on the node after which it is named.
   var isByNode = false
+  /// The jobs that should be members, and are not.
+  var shortfall = Shortfall()
+  /// Whether the node had a template's run before this command.
+  var isRepeatedRun = false
 
   static let resumeHint =
     "pass --resume to keep the completed, unchanged steps and rerun the rest, or choose a new --id"
@@ -75,7 +79,24 @@ struct JobGroup: Sendable {
   }
 
   /// Submits the jobs and prints their ids.
-  func detach(_ client: ClientOptions) async throws(CommandFailure) {
+  func detach(_ client: ClientOptions) async throws {
+    try await shortfall.check { try await submitAndList(client) }
+  }
+
+  /// Returns the members that an earlier command has created and that have not ended. Call it before `submit`.
+  func earlierMembers() async -> Set<String> {
+    if source == .template { return isRepeatedRun ? Set(members.map(\.id)) : [] }
+    guard mayExist else { return [] }
+    var found = JobQueryResults()
+    let query: JSONObject = [
+      "context_id": .string(run.context), "status": ["created", "queued", "running"], "fields": ["status"],
+    ]
+    // The submission reports an outage, and a key need not be allowed to list jobs.
+    try? await found.fetch(query, from: node.silent)
+    return Set(found.jobs.map { $0[cell: "id"] }).intersection(members.map(\.id))
+  }
+
+  private func submitAndList(_ client: ClientOptions) async throws(CommandFailure) {
     if source == .template { return client.print(id: .string(run.prefix)) }
     try await submit()
     await node.warnOfUnplaceable(members.lazy.map { (id: $0.id, fields: $0.template) })
@@ -145,7 +166,7 @@ extension NodeConnection {
       if await isGroup([id], after: failure) {
         let advice = hint ?? "`hero-supervisor job list --context \(shellWord(id))` shows its jobs"
         failure.hints = ["it is an array or a pipeline; \(advice)"]
-        let check = ArrayCheck(node: self, mustExist: false)
+        let check = ArrayCheck(node: self)
         if namesGaps { failure.hints += (try? await check.gaps(in: check.list(id, fields: []), of: id)) ?? [] }
       }
       throw failure

@@ -10,6 +10,8 @@ struct MemberOutput: Sendable {
   var node: String?
   /// Why the output is incomplete.
   private(set) var problem: CommandFailure?
+  /// Whether `problem` is only that the output is truncated or masked.
+  private(set) var isPartial = false
   /// Whether the job may have `allow_failure`, which takes a further call to find out.
   var mayHideFailure = false
   private var allowedFailure: String?
@@ -47,6 +49,7 @@ struct MemberOutput: Sendable {
         guard error.isTransient || (error.status == .unreachable && ContinuousClock.now < deadline) else {
           problem = CommandFailure(
             message: "cannot read the output of job \(id): \(error.message)", status: error.status)
+          isPartial = false
           return
         }
       }
@@ -57,7 +60,7 @@ struct MemberOutput: Sendable {
   private mutating func read(_ known: JSON?, withLogs: Bool, _ node: NodeConnection) async throws(CommandFailure) {
     var result = known
     do throws(CommandFailure) {
-      if result == nil { result = try await node.call("job.result", ["job_id": .string(id)]) }
+      if result == nil { result = try await node.result(of: "job.result", ["job_id": .string(id)]) }
     } catch {
       guard error.code == ErrorCode.responseTooBig, status == "completed" else { throw error }
     }
@@ -75,13 +78,15 @@ struct MemberOutput: Sendable {
     if error == nil, allowedFailure == nil {
       let exact = try await ExactResult.restore(result?["success"]?.stringValue, &output, from: node)
       (stdout, missing) = (exact.bytes, exact.missing)
-      masked = await exact.replacements(after: output, from: node)
+      // The log stands in for a result that is too large for a response.
+      masked = result.map { $0["masked"]?.intValue ?? 0 } ?? output.log.masked
+      problem = .partial(id, missing: missing, masked: masked)
     } else if withLogs {
       try await output.readToEnd(from: node)
       (stdout, missing, masked) = (output.bytes, output.missing, output.log.masked)
+      if missing > 0 { problem = .truncated(id, missing: missing) }
     }
-    isTruncated = missing > 0
-    if isTruncated { problem = .truncated(id, missing: missing) }
+    (isTruncated, isPartial) = (missing > 0, problem != nil)
     guard withLogs else { return }
     try await errors.readToEnd(from: node)
     stderr = errors.bytes
@@ -96,7 +101,7 @@ struct MemberOutput: Sendable {
     if let allowedFailure {
       console.notice("warning: job \(id) failed, which is allowed: \(allowedFailure)".printableBelow + "\n")
     }
-    if masked > 0 { console.notice(maskWarning(job: id, count: masked)) }
+    if masked > 0, error != nil || allowedFailure != nil { console.notice(maskWarning(job: id, count: masked)) }
     guard let error else { return }
     console.notice(
       CommandFailure.failed(
@@ -118,7 +123,7 @@ struct MemberOutput: Sendable {
     if let node { object["node"] = .string(node) }
     if let error {
       object["error"] = .string(error)
-    } else if problem == nil || isTruncated {
+    } else if problem == nil || isPartial {
       object["success"] = .string(String(decoding: stdout, as: UTF8.self))
       if String(validating: stdout, as: UTF8.self) == nil { object["base64"] = .string(Base64.encode(stdout)) }
       if let allowedFailure { object["allowed_failure"] = .string(allowedFailure) }

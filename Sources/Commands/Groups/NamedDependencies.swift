@@ -9,9 +9,11 @@ struct NamedDependencies: Sendable {
   /// The value of `--context`, which the dependencies may share.
   private let context: String?
   private let mustExist: Bool
+  private let allowsPartial: Bool
 
   init(_ fields: JobFields, on node: NodeConnection) {
     (self.node, context, mustExist) = (node, fields.flags.context, fields.timing.mustExist)
+    allowsPartial = fields.timing.allowPartial
   }
 
   private enum Target: Sendable {
@@ -23,7 +25,7 @@ struct NamedDependencies: Sendable {
     case unknown(reason: String)
   }
 
-  private var check: ArrayCheck { ArrayCheck(node: node, mustExist: mustExist) }
+  private var check: ArrayCheck { ArrayCheck(node: node, mustExist: mustExist, allowsPartial: allowsPartial) }
 
   private static let maximum = JobGraph.maximumDependencies
   /// A context may hold other jobs besides the members.
@@ -43,7 +45,7 @@ struct NamedDependencies: Sendable {
       switch try target.get() {
       case .job: break
       case .group(let members, let gaps):
-        try check.report(gaps)
+        try check.shortfall(gaps).check()
         groups[name] = members
         StandardStreams.error("\(name): \(counted(members.count, "job"))\n")
       case .absent:

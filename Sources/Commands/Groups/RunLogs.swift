@@ -34,7 +34,7 @@ struct RunLogs {
   }
 
   /// Prints all steps, and then throws if one was deleted or truncated.
-  func print(by copy: JobLogCopy, tail: Int? = nil) async throws {
+  func print(by copy: JobLogCopy, tail: Int? = nil, allowsPartial: Bool = false) async throws {
     var failures: [CommandFailure] = []
     var ahead: [Prefetched?] = []
     for (index, id) in steps.enumerated() {
@@ -57,6 +57,7 @@ struct RunLogs {
         failures.append(.failed("step \(id) was deleted, and its output with it"))
       }
     }
+    if allowsPartial { return StandardStreams.warn(failures.map(\.message)) }
     for failure in failures.dropLast() { copy.notice(failure.rendered) }
     if let last = failures.last { throw last }
   }

@@ -11,17 +11,20 @@ import Terminal
 struct ForegroundJob {
   let node: NodeConnection
   let id: String
-  let printsJSON: Bool
-  let stopsOnInterrupt: Bool
+  let options: ForegroundOptions
+  /// Whether this command creates the job, and does not only wait for it.
+  let isNew: Bool
   let console = JobConsole()
 
-  /// Makes the call, prints the output, and throws if the job did not complete or its output is truncated.
+  private var printsJSON: Bool { options.printsJSON }
+
+  /// Makes the call, prints the output, and throws if the job did not complete or its output is partial.
   func run(_ method: String, _ params: JSON) async throws {
     let interrupt = Interrupt(self)
     await interrupt.install()
     let (output, errors) = (startCopy("stdout"), startCopy("stderr"))
     let progress = Task { if StandardStreams.errorIsTerminal { await showProgress() } else { await watchStart() } }
-    let outcome = await Result.of { () async throws(CommandFailure) in try await node.call(method, params) }
+    let outcome = await Result.of { () async throws(CommandFailure) in try await node.result(of: method, params) }
     // An unknown id may name an array or a pipeline, for which the caller continues to wait.
     let isUnknown = if case .failure(let error) = outcome { error.code == ErrorCode.notFound } else { false }
     defer { interrupt.isWaiting.store(isUnknown, ordering: .relaxed) }
@@ -38,14 +41,14 @@ struct ForegroundJob {
       {
         try await printSteps()
       }
-      if let text = result["success"]?.stringValue { return try await reportSuccess(text, stdout, stderr) }
+      if result["success"]?.stringValue != nil { return try await reportSuccess(result, stdout, stderr) }
       guard let error = result["error"]?.stringValue else { throw CommandFailure.unexpected(method, result) }
       let status = await reportFailure(error, of: params["job"], stdout, stderr)
       // Shells report death by a signal as 128 plus its number.
       throw ExitCode(interrupt.signal.map { 128 + $0 } ?? status.rawValue)
     case .failure(let error):
       if error.code == ErrorCode.responseTooBig, try await node.status(ofJob: id) == "completed" {
-        return try await reportSuccess(nil, stdout, stderr)
+        return try await reportSuccess(.null, stdout, stderr)
       }
       throw error.status == .unreachable ? withResumeHint(error) : error
     }
@@ -56,7 +59,7 @@ struct ForegroundJob {
     guard let run = RunLogs(job: try? await node.details(ofJob: id)) else { return }
     let copy = JobLogCopy(
       node: node, streams: ["stdout", "stderr"], follows: false, showsTimes: false, printsJSON: false)
-    try await run.print(by: copy)
+    try await run.print(by: copy, allowsPartial: options.acceptsPartial)
   }
 
   private func startCopy(_ stream: String) -> Task<LiveCopy, Never> {
@@ -64,11 +67,12 @@ struct ForegroundJob {
     return Task { printsJSON ? copy : await copy.streaming(from: node.silent) }
   }
 
-  /// - Parameter text: the result; `nil` if it was too large for one response.
-  private func reportSuccess(_ text: String?, _ stdout: LiveCopy, _ stderr: LiveCopy) async throws {
+  /// - Parameter response: null if the result was too large for one.
+  private func reportSuccess(_ response: JSON, _ stdout: LiveCopy, _ stderr: LiveCopy) async throws {
     var stdout = stdout
-    let result = try await ExactResult.restore(text, &stdout, from: node)
-    let masked = await result.replacements(after: stdout, from: node)
+    let result = try await ExactResult.restore(response["success"]?.stringValue, &stdout, from: node)
+    // The log counts if it was printed, or stands in for the result.
+    let masked = max(response["masked"]?.intValue ?? 0, stdout.hasPrinted || response.isNull ? stdout.log.masked : 0)
     if printsJSON {
       var object: JSONObject = ["job_id": .string(id), "status": "completed"]
       object["success"] = .string(String(decoding: result.bytes, as: UTF8.self))
@@ -82,11 +86,11 @@ struct ForegroundJob {
       stdout.print(result: result.bytes)
       await finish(stderr)
     }
-    if masked > 0 { console.notice(maskWarning(job: id, count: masked)) }
     let coversLog = Int64(result.bytes.count - stdout.bytes.count) + result.missing == stdout.missing
     let missing = max(result.missing, stdout.hasPrinted && !coversLog ? stdout.missing : 0)
-    guard missing > 0 else { return }
-    console.notice(CommandFailure.truncated(id, missing: missing).rendered)
+    guard let failure = CommandFailure.partial(id, missing: missing, masked: masked) else { return }
+    if options.acceptsPartial { return console.notice(failure.asWarning) }
+    console.notice(failure.rendered)
     throw ExitCode(ExitStatus.failed.rawValue)
   }
 
@@ -182,8 +186,8 @@ struct ForegroundJob {
   }
 }
 
-/// Handles signals while waiting for a job. Ctrl-C stops waiting; with `--stop-on-interrupt` it stops the job, as do
-/// SIGHUP (closed terminal) and SIGTERM (service manager). A second signal exits immediately.
+/// Handles signals while waiting for a job. They stop the job or only the wait, as `ForegroundOptions` says.
+/// A second signal exits immediately.
 private final class Interrupt: Sendable {
   private let job: ForegroundJob
   /// The first signal received, or 0.
@@ -199,7 +203,7 @@ private final class Interrupt: Sendable {
   }
 
   func install() async {
-    for signal in job.stopsOnInterrupt ? [SIGINT, SIGTERM, SIGHUP] : [SIGINT] {
+    for signal in job.options.signals {
       await job.node.onSignal(signal) { self.interrupted(signal) }
     }
   }
@@ -212,7 +216,7 @@ private final class Interrupt: Sendable {
       exit(128 + signal)
     }
     let isFirst = firstSignal.compareExchange(expected: 0, desired: signal, ordering: .relaxed).exchanged
-    guard isFirst, job.stopsOnInterrupt else {
+    guard isFirst, job.options.stopsJob(isNew: job.isNew) else {
       job.console.notice(
         CommandFailure(
           message: "stopped waiting; the job continues",
@@ -226,10 +230,32 @@ private final class Interrupt: Sendable {
     }
     job.console.notice("hero-supervisor: stopping the job; Ctrl-C again to stop waiting\n")
     Task { [job] in
-      do throws(CommandFailure) { _ = try await job.node.call("job.stop", ["job_id": .string(job.id)]) } catch {
-        StandardStreams.error(error.rendered)
+      do throws(CommandFailure) { try await job.node.stopAfterInterrupt(job.id) } catch {
+        job.console.notice(error.rendered)
         exit(128 + signal)
       }
+    }
+  }
+}
+
+extension NodeConnection {
+  /// Stops a job or a template's run, unless it has ended. It does not wait out an outage, since the user wants to leave.
+  func stopAfterInterrupt(_ id: String) async throws(CommandFailure) {
+    // The call that creates the job may still be in flight.
+    let deadline = ContinuousClock.now + .seconds(2)
+    while true {
+      do throws(CommandFailure) {
+        _ = try await silent.call("job.stop", ["job_id": .string(id)])
+        return
+      } catch {
+        if error.code == ErrorCode.wrongState { return }
+        guard error.code == ErrorCode.notFound, ContinuousClock.now < deadline else {
+          throw .failed(
+            "cannot stop job \(id), which may continue: \(error.message)",
+            hints: ["stop it with `hero-supervisor job stop \(shellWord(id))`"])
+        }
+      }
+      try? await Task.sleep(for: .milliseconds(50))
     }
   }
 }

@@ -2,39 +2,52 @@ import ArgumentParser
 import Glibc
 import Terminal
 
-/// Warns about standard input that no job receives. It never reads that input.
+/// Detects standard input that no job would receive. It never reads that input.
 enum IgnoredInput {
-  private static let warning = "warning: standard input is not passed to the job; pass it with --stdin -\n"
+  private static let hint = "pass it with --stdin -, or discard it with </dev/null"
 
-  /// Warns about `job run COMMAND < FILE`. A file that is partly read belongs to an enclosing `while read` loop.
-  static func warnIfFile(payloadFile: String?) {
-    var input = stat()
-    guard fstat(STDIN_FILENO, &input) == 0, input.st_mode & S_IFMT == S_IFREG, input.st_size > 0,
-      lseek(STDIN_FILENO, 0, SEEK_CUR) == 0
+  /// Refuses `… | job run COMMAND` and `job run COMMAND < FILE`. Call it just before the submission, when the command has
+  /// read what it needs.
+  /// - Parameter paths: the files that the command has read, since `/dev/stdin` opens a file anew.
+  static func refuse(unlessAmong paths: [String?]) throws(CommandFailure) {
+    guard !paths.contains("-"), let input = ownInput, hasData(input) || isUnreadFile(input, paths.compactMap(\.self))
     else { return }
-    // `--file /dev/stdin` does read it.
-    if let payloadFile, isSame(payloadFile, input) == true { return }
-    StandardStreams.error(warning)
+    throw .usage("standard input is not passed to the job, so nothing was submitted", hints: [hint])
   }
 
-  /// Runs a command, and then warns about `… | job run COMMAND`. A pipe that the command has read is empty by then.
-  static func warnIfPipe(after command: () async throws -> Void) async throws {
-    do { try await command() } catch let status as ExitCode {
-      // The job has run, and may have failed for lack of its input.
-      warnIfPipe()
-      throw status
+  /// Runs a command, and then reports piped input that has arrived too late to be refused.
+  /// - Parameter waits: whether the command has waited for its jobs, and so fails. Otherwise it only warns, because a
+  ///   script would take a failure for a job that was not submitted.
+  static func reportLateInput(waits: Bool, after command: () async throws -> Void) async throws {
+    let failure = CommandFailure.failed("the job ran without this command's standard input", hints: [hint])
+    do { try await command() } catch {
+      // The job may have failed for lack of its input.
+      let hasRun = error is ExitCode || (error as? CommandFailure)?.status == .failed
+      if waits, hasRun, isPending { StandardStreams.error(failure.rendered) }
+      throw error
     }
-    warnIfPipe()
+    guard isPending else { return }
+    if waits { throw failure }
+    StandardStreams.warn(["standard input is not passed to the job; \(hint)"])
   }
 
-  private static func warnIfPipe() {
-    var (input, pending) = (stat(), pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0))
-    guard fstat(STDIN_FILENO, &input) == 0, input.st_mode & S_IFMT == S_IFIFO, poll(&pending, 1, 0) == 1,
-      pending.revents & Int16(POLLIN) != 0,
-      // A pipe that the parent reads too feeds a loop or a script, and is not meant for this command.
-      isSame("/proc/\(getppid())/fd/0", input) == false
-    else { return }
-    StandardStreams.error(warning)
+  private static var isPending: Bool { ownInput.map(hasData) ?? false }
+
+  /// `nil` unless standard input is meant for this command. One that the parent shares feeds a loop, a hook or a script.
+  private static var ownInput: stat? {
+    var input = stat()
+    return fstat(STDIN_FILENO, &input) == 0 && isSame("/proc/\(getppid())/fd/0", input) == false ? input : nil
+  }
+
+  private static func hasData(_ input: stat) -> Bool {
+    var pending = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
+    return input.st_mode & S_IFMT == S_IFIFO && poll(&pending, 1, 0) == 1 && pending.revents & Int16(POLLIN) != 0
+  }
+
+  /// A file that is partly read belongs to an enclosing `while read` loop.
+  private static func isUnreadFile(_ input: stat, _ paths: [String]) -> Bool {
+    input.st_mode & S_IFMT == S_IFREG && input.st_size > 0 && lseek(STDIN_FILENO, 0, SEEK_CUR) == 0
+      && !paths.contains { isSame($0, input) == true }
   }
 
   /// `nil` if the path cannot be examined.

@@ -26,8 +26,13 @@ struct JobArtifacts: AsyncParsableCommand {
 
   func run() async throws {
     let node = try NodeConnection.open(client)
+    var shortfall = Shortfall()
+    let selected = try await jobs(node, &shortfall)
+    try await shortfall.check { try await fetch(selected, node) }
+  }
+
+  private func fetch(_ selected: [(id: String, name: String?)], _ node: NodeConnection) async throws {
     var rows: [JSON] = []
-    let selected = try await jobs(node)
     if !list { try await download.refuseClashes(among: selected.map(\.id), on: node) }
     var failures = 0
     let width = list ? 32 : download.concurrentJobs
@@ -77,7 +82,9 @@ struct JobArtifacts: AsyncParsableCommand {
   }
 
   /// The selected jobs, each with the name of its directory if it needs one.
-  private func jobs(_ node: NodeConnection) async throws(CommandFailure) -> [(id: String, name: String?)] {
+  private func jobs(_ node: NodeConnection, _ shortfall: inout Shortfall) async throws(CommandFailure) -> [(
+    id: String, name: String?
+  )] {
     guard ids.count == 1 else { return ids.map { ($0, Self.directoryName($0)) } }
     do throws(CommandFailure) {
       let job = try await node.details(ofJob: ids[0])
@@ -86,7 +93,8 @@ struct JobArtifacts: AsyncParsableCommand {
       return (job["after"]?.strings ?? []).map { ($0, Self.directoryName(String($0.trimmingPrefix("\(ids[0]).")))) }
     } catch {
       guard error.code == ErrorCode.notFound else { throw error }
-      let found = try await arrays.check(on: node).jobs(in: ids[0])
+      let found: JobQueryResults
+      (found, shortfall) = try await arrays.check(on: node).jobs(in: ids[0])
       if let text = found.missing.text() { throw CommandFailure(message: text, status: .unreachable) }
       if found.jobs.isEmpty { throw error }
       let members = found.jobs.reversed().map { $0[cell: "id"] }

@@ -44,7 +44,7 @@ struct JobCreate: AsyncParsableCommand {
   }
 
   func run() async throws {
-    try await IgnoredInput.warnIfPipe {
+    try await IgnoredInput.reportLateInput(waits: false) {
       var (job, node) = try await fields.prepare(client)
       try await job.create(on: node)
       client.print(id: .string(job.id))

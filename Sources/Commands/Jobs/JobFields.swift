@@ -45,7 +45,8 @@ struct JobFields {
 
   /// A given flag that sets a field which a template defines.
   var definingFlag: String? {
-    let allowed = ["--caller", "--must-exist"] + RunOptions.fields.map { "--\($0.replacing("_", with: "-"))" }
+    let allowed =
+      ["--caller", "--must-exist", "--allow-partial"] + RunOptions.fields.map { "--\($0.replacing("_", with: "-"))" }
     let given = (basics.runner == nil ? [] : ["--runner"]) + flags.givenFlags + timing.givenFlags + files.givenFlags
     return given.first { !allowed.contains($0) }
   }
@@ -58,6 +59,7 @@ struct JobFields {
     await warn(about: job, on: node)
     try await NamedDependencies(self, on: node).expand(in: &job)
     try await upload(into: &job, on: node)
+    try IgnoredInput.refuse(unlessAmong: [flags.file, files.stdin, client.secretFile])
     let run = JobGraph.Run(prefix: job.id, context: flags.context ?? "cli")
     job.fields = JobGraph.job(job.fields).expanded(as: run, over: [:])[0].job
     return (job, node)
@@ -72,7 +74,7 @@ struct JobFields {
     job.fields["runner"] = basics.runner.map { .string($0) }
     try timing.add(to: &job)
     try files.add(to: &job.fields)
-    try flags.apply(to: &job.fields, payload: payload, sendsInput: files.stdin != nil)
+    try flags.apply(to: &job.fields, payload: payload)
     return job
   }
 

@@ -31,12 +31,16 @@ struct JobFlags: ParsableArguments {
       valueName: "file"), completion: .file())
   var file: String?
 
-  @Flag(inversion: .prefixedNo, help: "Fail a shell script at its first failed command, also in a pipe. Needs bash.")
+  @Flag(
+    inversion: .prefixedNo,
+    help:
+      "Run a shell script with bash, which fails at its first failed command, or with plain /bin/sh. (default: --strict)"
+  )
   var strict: Bool?
 
   @Option(
     help: ArgumentHelp(
-      "all waits for background processes; main kills them without a note. (default: kill them, with a note)",
+      "all waits for background processes; main kills them. (default: wait 10 s, then kill them and fail)",
       valueName: "main|all"))
   var waitFor: String?
 
@@ -93,7 +97,7 @@ struct JobFlags: ParsableArguments {
 
   /// Sets a field for each option that was given. Variables are added to those that `job` has.
   /// - Parameter payload: the command's argument; `-` reads standard input.
-  func apply(to job: inout JSONObject, payload: String?, sendsInput: Bool = false) throws(CommandFailure) {
+  func apply(to job: inout JSONObject, payload: String?) throws(CommandFailure) {
     if let executor { job["executor"] = .string(executor) }
     if let caller { job["caller_id"] = .string(caller) }
     if let context { job["context_id"] = .string(context) }
@@ -103,7 +107,7 @@ struct JobFlags: ParsableArguments {
       job["timeout"] = Int64(exactly: seconds).map(JSON.int) ?? .double(seconds)
     }
     if !env.isEmpty { job["env_vars"] = .object(try Self.variables(env, over: job["env_vars"]?.objectValue ?? [:])) }
-    if let strict { job["strict"] = strict ? JSON.bool(true) : Optional.none }
+    if let strict { job["strict"] = .bool(strict) }
     if let waitFor { job["wait_for"] = .string(waitFor) }
     if let priority { job["priority"] = .int(Int64(priority)) }
     if let limit { job["limit"] = try FlagValue.limit(limit) }
@@ -121,7 +125,6 @@ struct JobFlags: ParsableArguments {
     }
     try retry.add(to: &job)
     try attachments.add(to: &job)
-    if payload != "-", !sendsInput { IgnoredInput.warnIfFile(payloadFile: file) }
     if file != nil || payload == "-" {
       job["payload"] = .string(try PayloadFile.read(file, executor: job["executor"]?.stringValue ?? "shell"))
     } else if let payload {

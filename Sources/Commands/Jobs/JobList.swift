@@ -28,6 +28,7 @@ struct JobList: AsyncParsableCommand {
   @Flag(name: .shortAndLong, help: "Also print executors, attempts and full timestamps (same as -o wide).")
   var wide = false
 
+  @OptionGroup var partial: PartialFlag
   @OptionGroup var redraw: WatchFlag
   @Flag(help: "With --json: include payload, env_vars and result, as by default.") var full = false
   @Flag(help: "With --json: omit payload, env_vars and result.") var summary = false
@@ -52,7 +53,6 @@ struct JobList: AsyncParsableCommand {
       }
     }
     let found = try await list(node, in: window, limit: limit)
-    found.missing.warn()
     if !lists.print(.array(found.jobs), client, name: { $0["id"] }) { StandardStreams.out(table: table(found.jobs)) }
     for job in found.jobs where lists.isJSON(client) {
       guard let fields = job["omitted"]?.elements.map(\.cell).joined(separator: ", ") else { continue }
@@ -61,7 +61,7 @@ struct JobList: AsyncParsableCommand {
     if found.hasMore {
       StandardStreams.error("showing the newest \(counted(found.jobs.count, "job")); use --all or --limit for more\n")
     }
-    guard found.missing.isEmpty else { return }
+    guard found.missing.isEmpty else { return try partial.check(found.missing) }
     await filter.noteTimeouts(beside: filter.query(in: window), on: node)
     await filter.noteOlderFailures(in: window, states: filter.statuses, on: node)
   }

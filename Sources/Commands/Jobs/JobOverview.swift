@@ -16,6 +16,7 @@ struct JobOverview: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Option(name: .shortAndLong, help: "Only jobs of this runner.", completion: .runnerName) var runner: String?
   @Option(help: ArgumentHelp("How many of the newest failed jobs to group.", valueName: "jobs")) var sample = 100
+  @OptionGroup var partial: PartialFlag
 
   func validate() throws {
     guard (1...1000).contains(sample) else { throw ValidationError("--sample must be 1 to 1000, got \(sample)") }
@@ -24,8 +25,12 @@ struct JobOverview: AsyncParsableCommand {
   func run() async throws {
     var params: JSONObject = ["sample": .int(Int64(sample))]
     if let runner { params["runner"] = .string(runner) }
-    let result = try await NodeConnection.open(client).answer(to: "jobs.overview", .object(params)).warnIfIncomplete()
-      .result
+    let answer = try await NodeConnection.open(client).answer(to: "jobs.overview", .object(params))
+    show(answer.result)
+    try partial.check(answer)
+  }
+
+  private func show(_ result: JSON) {
     if client.json { return StandardStreams.out(json: result) }
     var text = JobCount.table(result)
     if let wait = result["oldest_wait"], wait != .null {
@@ -53,36 +58,43 @@ struct JobCount: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @OptionGroup var filter: JobFilter
+  @OptionGroup var partial: PartialFlag
 
   func run() async throws {
     let window = try filter.window()
     let query = filter.query(in: window)
     let node = try NodeConnection.open(client)
     let isSearch = filter.search != nil || filter.site != nil || window.ended != nil
-    let result = isSearch ? try await countByListing(query, on: node) : try await count(query, on: node)
+    let (result, missing) = isSearch ? try await countByListing(query, on: node) : try await count(query, on: node)
     if client.json { StandardStreams.out(json: result) } else { StandardStreams.out(table: Self.table(result)) }
     await filter.noteOlderFailures(in: window, states: filter.statuses, on: node)
+    try partial.check(missing)
   }
 
-  private func count(_ query: JSONObject, on node: NodeConnection) async throws(CommandFailure) -> JSON {
+  private func count(_ query: JSONObject, on node: NodeConnection) async throws(CommandFailure) -> (
+    JSON, MissingMembers
+  ) {
     var params = query
     params["limit"] = 1_000_000
     let states = query["status"]?.strings
     if states != nil { params["status"] = Optional.none }
-    let result = try await node.answer(to: "jobs.count", .object(params)).warnIfIncomplete().result
-    guard let states, var object = result.objectValue else { return result }
+    let answer = try await node.answer(to: "jobs.count", .object(params))
+    let (result, missing) = (answer.result, MissingMembers(answer))
+    guard let states, var object = result.objectValue else { return (result, missing) }
     object["counts"] = Self.counts { states.contains($0) ? result["counts"]?[$0]?.intValue ?? 0 : 0 }
     object["capped"] = JSON(strings: (result["capped"]?.strings ?? []).filter(states.contains))
-    return .object(object)
+    return (.object(object), missing)
   }
 
   /// No store counts the matches of a search.
-  private func countByListing(_ query: JSONObject, on node: NodeConnection) async throws(CommandFailure) -> JSON {
+  private func countByListing(_ query: JSONObject, on node: NodeConnection) async throws(CommandFailure) -> (
+    JSON, MissingMembers
+  ) {
     var (params, found) = (query, JobQueryResults())
     params["fields"] = ["status"]
     try await found.fetch(params, from: node)
-    found.missing.warn()
-    return ["counts": Self.counts { state in Int64(found.jobs.count { $0[cell: "status"] == state }) }, "capped": []]
+    let counts = Self.counts { state in Int64(found.jobs.count { $0[cell: "status"] == state }) }
+    return (["counts": counts, "capped": []], found.missing)
   }
 
   private static func counts(_ number: (String) -> Int64) -> JSON {

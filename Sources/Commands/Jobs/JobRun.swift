@@ -15,8 +15,8 @@ struct JobRun: AsyncParsableCommand {
       Several words after -- form a shell command, with each word quoted. A single
       word is the script itself, and may contain pipes and variables.
 
-      Ctrl-C stops waiting, but the job continues unless --stop-on-interrupt is
-      given. If the job is retried, the new output follows the old, with a notice on
+      Ctrl-C stops the jobs that this command has created; they survive a hang-up.
+      If the job is retried, the new output follows the old, with a notice on
       standard error. --json prints only the last attempt's result.
 
       EXAMPLES
@@ -36,7 +36,7 @@ struct JobRun: AsyncParsableCommand {
 
       EXIT STATUS
         0 the job completed
-        1 the job failed, or its standard output exceeded jobs.max_output_bytes
+        1 the job failed, or output to a file or pipe is truncated or masked
         2 invalid usage
         3 no node could be reached
         4 the node rejected the job
@@ -50,7 +50,10 @@ struct JobRun: AsyncParsableCommand {
   @OptionGroup(title: "Delays and dependencies") var timing: JobTiming
   @OptionGroup(title: "Input files") var files: InputFlags
   @OptionGroup(title: "Arrays, pipelines and templates") var several: GroupOptions
-  @Flag(help: "Stop the job on Ctrl-C, SIGTERM or SIGHUP.") var stopOnInterrupt = false
+  @Flag(
+    inversion: .prefixedNo,
+    help: "Stop the job on Ctrl-C, SIGTERM and SIGHUP, or on none. (default: on Ctrl-C, if this command created it)")
+  var stopOnInterrupt: Bool?
   @Flag(name: .shortAndLong, help: "Do not wait; print the job's id, as job submit does.") var detach = false
   @OptionGroup(title: "Artifacts") var destination: DownloadOptions
 
@@ -58,7 +61,7 @@ struct JobRun: AsyncParsableCommand {
 
   func validate() throws {
     try several.check(fields)
-    if detach, stopOnInterrupt { throw ValidationError("--detach cannot be combined with --stop-on-interrupt") }
+    if detach, stopOnInterrupt == true { throw ValidationError("--detach cannot be combined with --stop-on-interrupt") }
     if detach, destination.choosesPlace {
       throw ValidationError("--detach downloads nothing; pass --output and --flatten to `job artifacts` later")
     }
@@ -70,7 +73,12 @@ struct JobRun: AsyncParsableCommand {
   }
 
   func run() async throws {
-    if several.takesNoInput { try await start() } else { try await IgnoredInput.warnIfPipe { try await start() } }
+    if several.takesNoInput || files.stdin == "-" { return try await start() }
+    try await IgnoredInput.reportLateInput(waits: !detach) { try await start() }
+  }
+
+  private var options: ForegroundOptions {
+    ForegroundOptions(printsJSON: client.json, allowsPartial: timing.allowPartial, stopsOnInterrupt: stopOnInterrupt)
   }
 
   private func start() async throws {
@@ -78,21 +86,22 @@ struct JobRun: AsyncParsableCommand {
       if detach { return try await group.detach(client) }
       if let job = group.members.first, job.id == group.run.prefix {
         let artifacts = job.template["artifacts"]?.strings ?? []
-        return try await follow(job.id, "job.result", ["job_id": .string(job.id)], artifacts: artifacts, on: group.node)
+        let foreground = ForegroundJob(node: group.node, id: job.id, options: options, isNew: !group.isRepeatedRun)
+        return try await follow(foreground, "job.result", ["job_id": .string(job.id)], artifacts: artifacts)
       }
-      return try await ForegroundGroup(
-        group, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt, destination: destination
-      )
-      .run()
+      return try await ForegroundGroup(group, options: options, destination: destination).run()
     }
     if several.dryRun { return }
     if detach { return try await fields.submit(client) }
     var (job, node) = try await fields.prepare(client)
-    let earlier = fields.id == nil ? nil : await EarlierRun.note(ofJob: job.id, on: node)
+    let status: JSON? = fields.id == nil ? .none : await node.lookUp("job.status", ["job_id": .string(job.id)])
+    let earlier = status.flatMap { [id = job.id] in EarlierRun.note(ofJob: id, status: $0) }
+    let foreground = ForegroundJob(
+      node: node, id: job.id, options: options, isNew: status?["status"]?.stringValue == nil)
     // If the command is a repeat, its relative times must become those of the existing job.
     if fields.id != nil, !job.offsets.isEmpty { try await job.create(on: node, starts: true) }
     do {
-      try await follow(job.id, "job.run", job.params, artifacts: flags.attachments.artifact, on: node)
+      try await follow(foreground, "job.run", job.params, artifacts: flags.attachments.artifact)
     } catch let status as ExitCode {
       if let earlier { StandardStreams.error(earlier) }
       throw status
@@ -101,12 +110,10 @@ struct JobRun: AsyncParsableCommand {
   }
 
   /// Makes the call that waits for a single job, and downloads its artifacts.
-  private func follow(_ id: String, _ method: String, _ params: JSON, artifacts: [String], on node: NodeConnection)
-    async throws
-  {
-    let foreground = ForegroundJob(node: node, id: id, printsJSON: client.json, stopsOnInterrupt: stopOnInterrupt)
+  private func follow(_ foreground: ForegroundJob, _ method: String, _ params: JSON, artifacts: [String]) async throws {
     func download() async throws(CommandFailure) {
-      try await destination.save(id, declared: artifacts, inside: nil, from: node, console: foreground.console)
+      try await destination.save(
+        foreground.id, declared: artifacts, inside: nil, from: foreground.node, console: foreground.console)
     }
     do { try await foreground.run(method, params) } catch let status as ExitCode {
       // A job that failed may have left a report.
@@ -139,7 +146,8 @@ struct JobSubmit: AsyncParsableCommand {
   func validate() throws { try several.check(fields) }
 
   func run() async throws {
-    if several.takesNoInput { try await submit() } else { try await IgnoredInput.warnIfPipe { try await submit() } }
+    if several.takesNoInput || files.stdin == "-" { return try await submit() }
+    try await IgnoredInput.reportLateInput(waits: false) { try await submit() }
   }
 
   private func submit() async throws {
@@ -178,11 +186,11 @@ struct JobResultCommand: AsyncParsableCommand {
   @OptionGroup var arrays: ArrayFlags
 
   func run() async throws {
-    let foreground = ForegroundJob(
-      node: try NodeConnection.open(client), id: id, printsJSON: client.json, stopsOnInterrupt: false)
+    let options = ForegroundOptions(printsJSON: client.json, allowsPartial: arrays.allowPartial)
+    let foreground = ForegroundJob(node: try NodeConnection.open(client), id: id, options: options, isNew: false)
     do { try await foreground.run("job.result", ["job_id": .string(id)]) } catch let failure as CommandFailure {
       let group = try await JobGroup.stored(id, after: failure, arrays.check(on: foreground.node))
-      try await ForegroundGroup(group, printsJSON: client.json, stopsOnInterrupt: false, destination: nil).follow()
+      try await group.shortfall.check { try await ForegroundGroup(group, options: options, destination: nil).follow() }
     }
   }
 }

@@ -23,9 +23,12 @@ struct JobSelection: ParsableArguments {
   /// Applies `action` to the selected jobs, or only lists them with `--dry-run`.
   /// - Parameter fields: further parameters of the action's method.
   /// - Parameter arrays: if given, an array that is named is checked for missing members.
-  func act(_ action: JobAction, _ client: ClientOptions, fields: JSONObject = [:], arrays: ArrayFlags? = nil)
-    async throws
-  {
+  /// - Parameter acceptsUndoneSteps: whether a named run is retried after its clean-up without a question. Filters have
+  ///   their own confirmation.
+  func act(
+    _ action: JobAction, _ client: ClientOptions, fields: JSONObject = [:], arrays: ArrayFlags? = nil,
+    acceptsUndoneSteps: Bool = false
+  ) async throws {
     if arrays?.mustExist == true, ids.isEmpty, filter.context == nil {
       throw CommandFailure.usage("--must-exist needs the name of an array, or --context")
     }
@@ -43,14 +46,15 @@ struct JobSelection: ParsableArguments {
     }
     let calls = JobCalls(node: try NodeConnection.open(client), printsJSON: client.json, fields: fields)
     if !ids.isEmpty {
-      do throws(CommandFailure) { return try await actOnIDs(action, calls, client) } catch {
+      do throws(CommandFailure) { return try await actOnIDs(action, calls, client, acceptsUndoneSteps) } catch {
         guard await calls.node.isGroup(ids, after: error) else { throw error }
         query["context_id"] = .string(ids[0])
       }
     }
     // A context such as `cli` can be huge, so one that is only a filter is listed only on request.
+    var shortfall = Shortfall()
     if let arrays, let context = ids.first ?? (arrays.mustExist ? filter.context : nil) {
-      _ = try await arrays.check(on: calls.node).jobs(in: context)
+      (_, shortfall) = try await arrays.check(on: calls.node).jobs(in: context)
     }
     await filter.noteTimeouts(beside: query, on: calls.node)
     await filter.noteOlderFailures(in: window, states: states, on: calls.node)
@@ -63,17 +67,21 @@ struct JobSelection: ParsableArguments {
         show(plan, action, calls, client)
       } else {
         if !isConfirmed { try confirm(action, plan.listing, stopped: plan.stoppedCount) }
+        if !ids.isEmpty, !acceptsUndoneSteps { try await plan.confirmUndoneSteps(calls) }
         try await calls.carryOut(plan, action)
       }
     } else {
       missing = try await actWithoutPlan(action, query, in: states, calls, client, isConfirmed: isConfirmed)
     }
     // Fail if a member was unreachable, because its matching jobs were left out.
-    if !missing.isEmpty { throw ExitCode(ExitStatus.failed.rawValue) }
+    if !missing.isEmpty, arrays?.allowPartial != true { throw ExitCode(ExitStatus.failed.rawValue) }
+    try shortfall.check()
   }
 
   /// Each job gets a call of its own, which any key that may change it can make.
-  private func actOnIDs(_ action: JobAction, _ calls: JobCalls, _ client: ClientOptions) async throws(CommandFailure) {
+  private func actOnIDs(_ action: JobAction, _ calls: JobCalls, _ client: ClientOptions, _ acceptsUndoneSteps: Bool)
+    async throws(CommandFailure)
+  {
     let selector: JSONObject = ["ids": JSON(strings: ids)]
     if dryRun {
       let jobs = try await calls.lookUp(ids)
@@ -93,6 +101,7 @@ struct JobSelection: ParsableArguments {
     }
     let stages = if let plan { plan.stages } else { try await calls.stages(of: ids, action, isFromFilter: false) }
     plan?.printNotes()
+    if !acceptsUndoneSteps { try await plan?.confirmUndoneSteps(calls) }
     try await calls.apply(action, stages: stages)
   }
 

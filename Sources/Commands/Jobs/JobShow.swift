@@ -223,6 +223,8 @@ struct JobRetry: AsyncParsableCommand {
       valueName: "duration"))
   var timeout: String?
   @Flag(help: "Leave out the jobs that were stopped on purpose.") var skipStopped = false
+  @Flag(help: "Retry a run without asking, although its `always` step may have undone a completed step.") var yes =
+    false
   @OptionGroup var arrays: ArrayFlags
 
   func run() async throws {
@@ -237,6 +239,6 @@ struct JobRetry: AsyncParsableCommand {
     }
     var action = JobAction.retry
     if skipStopped { action.planFields["skip_stopped"] = true }
-    try await jobs.act(action, client, fields: fields, arrays: arrays)
+    try await jobs.act(action, client, fields: fields, arrays: arrays, acceptsUndoneSteps: yes)
   }
 }

@@ -20,6 +20,9 @@ struct JobTiming: ParsableArguments {
 
   @Flag(help: "Refuse a name in --after or --input-from that cannot be found now.") var mustExist = false
 
+  @Flag(help: "Accept an array that lacks jobs, nodes that --each-node skips, and truncated or masked output.")
+  var allowPartial = false
+
   @Option(help: "What to do if an --after job fails: fail, run or wait. (default: fail)")
   var onFailure: String?
 

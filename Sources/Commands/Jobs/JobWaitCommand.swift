@@ -15,7 +15,7 @@ struct JobWaitCommand: AsyncParsableCommand {
 
       EXIT STATUS
         0 all jobs completed
-        1 at least one job failed or timed out
+        1 at least one job failed or timed out, or jobs of an array are missing
       """)
 
   @OptionGroup var client: ClientOptions
@@ -70,17 +70,20 @@ struct JobWaitCommand: AsyncParsableCommand {
   }
 
   private func wait(for context: String, _ node: NodeConnection) async throws {
-    let found = try await arrays.check(on: node).jobs(in: context)
+    let (found, shortfall) = try await arrays.check(on: node).jobs(in: context)
     found.missing.warn(one: "its jobs were skipped", several: "their jobs were skipped")
     guard !found.jobs.isEmpty else {
       throw CommandFailure(message: "no job has the context \(quoted(context))", status: .refused)
     }
     let ids = found.jobs.reversed().map { $0[cell: "id"] }
     var watch = ContextWatch(ids, context: context, on: node)
-    while let ends = try await watch.next() {
-      for end in ends { print(ids[end.index], end.status) }
+    try await shortfall.check {
+      while let ends = try await watch.next() {
+        for end in ends { print(ids[end.index], end.status) }
+      }
+      let lacksNodes = !found.missing.isEmpty && !arrays.allowPartial
+      if watch.failedCount > 0 || lacksNodes { throw ExitCode(ExitStatus.failed.rawValue) }
     }
-    if watch.failedCount > 0 || !found.missing.isEmpty { throw ExitCode(ExitStatus.failed.rawValue) }
   }
 
   /// Waits for a job to end and returns its final state.
@@ -88,7 +91,7 @@ struct JobWaitCommand: AsyncParsableCommand {
     do throws(CommandFailure) {
       if try await node.call("job.result", ["job_id": .string(id)])["success"] != nil { return "completed" }
     } catch {
-      // A result too big for one response still means that the job has ended.
+      // A result that is partial, or too big for one response, still means that the job has ended.
       guard error.code == ErrorCode.responseTooBig else { throw error }
     }
     return try await node.status(ofJob: id) ?? "failed"

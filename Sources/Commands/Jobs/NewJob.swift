@@ -12,8 +12,8 @@ struct NewJob {
   /// A stored offset is counted from `created_at`, so it is off by the call's latency and the clock skew.
   private static let toleranceMilliseconds: Int64 = 60_000
 
-  /// The parameters of `jobs.create` and `job.run`.
-  var params: JSON { ["job": .object(fields)] }
+  /// The parameters of `jobs.create` and `job.run`, which apply the defaults of `jobs.submit` only on request.
+  var params: JSON { ["job": .object(fields), "defaults": true] }
 
   /// Creates the job, unless the same command has created it before.
   ///

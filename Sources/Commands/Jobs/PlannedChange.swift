@@ -24,7 +24,7 @@ struct PlannedChange {
     var params = JSONObject(members: selector.members + calls.fields.members + action.planFields.members)
     (params["dry_run"], params["limit"]) = (true, .int(Int64(Self.limit)))
     let result: JSON
-    do throws(CommandFailure) { result = try await calls.node.silent.call(method, .object(params)) } catch {
+    do throws(CommandFailure) { result = try await calls.node.call(method, .object(params)) } catch {
       let codes = [ErrorCode.invalidParams, ErrorCode.unauthorized, ErrorCode.responseTooBig]
       guard codes.contains(where: { $0 == error.code }) else { throw error }
       if action.planFields.isEmpty { return nil }
@@ -69,6 +69,28 @@ struct PlannedChange {
       start = index + 1
     }
     return parts
+  }
+
+  /// Asks before a step runs again on a dependency that is kept, if a clean-up has run since. A dump would otherwise run
+  /// without its mount.
+  func confirmUndoneSteps(_ calls: JobCalls) async throws(CommandFailure) {
+    guard notes.contains(where: { $0["kind"] == "clean_up_repeated" }) else { return }
+    let repeated = Set(entries.map { $0[cell: "id"] })
+    let cleanUps = Set(notes.filter { $0["kind"] == "clean_up_repeated" }.flatMap { $0["ids"]?.strings ?? [] })
+    let jobs = try await calls.lookUp(repeated.sorted())
+    // A clean-up runs after the steps that it may undo, and so names them.
+    let covered = Set(jobs.filter { cleanUps.contains($0[cell: "id"]) }.flatMap { $0["after"]?.strings ?? [] })
+    let steps = jobs.filter { $0["always"] != true && $0["run"]?["role"] != "closing" }
+    let kept = Set(steps.flatMap { $0["after"]?.strings ?? [] }).intersection(covered).subtracting(repeated).sorted()
+    guard let first = kept.first else { return }
+    let names = first + (kept.count > 1 ? " and \(kept.count - 1) more" : "")
+    guard Question.canBeAsked else {
+      throw .usage(
+        "the retry would rely on \(names), which a clean-up may have undone", hints: ["pass --yes to retry anyway"])
+    }
+    guard Question.isConfirmed("retry without repeating \(names.printable())?") else {
+      throw .failed("cancelled; no jobs were changed")
+    }
   }
 
   /// Prints the notes, each with the command that covers the rest.

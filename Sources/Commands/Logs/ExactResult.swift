@@ -32,15 +32,6 @@ struct ExactResult {
     }
     return String(decoding: output.bytes, as: UTF8.self).utf8.elementsEqual(plain.bytes) ? output : plain
   }
-
-  /// How often a secret was replaced in the result, or in the log that was printed before it.
-  func replacements(after stdout: LiveCopy, from node: NodeConnection) async -> Int64 {
-    let printed = stdout.hasPrinted ? stdout.log.masked : 0
-    guard MaskCounts.mayApply(to: bytes) else { return printed }
-    // The caller may be allowed to run jobs but not to inspect them.
-    let job = try? await node.details(ofJob: stdout.log.job)
-    return max(printed, job?["masked"]?["result"]?.intValue ?? 0)
-  }
 }
 
 /// The line for standard error after output in which secrets were replaced.
@@ -49,6 +40,23 @@ func maskWarning(job: String, count: Int64) -> String {
 }
 
 extension CommandFailure {
+  /// The failure of a command that has printed the output of a completed job; `nil` if that was whole.
+  static func partial(_ job: String, missing: Int64, masked: Int64) -> CommandFailure? {
+    var faults: [String] = []
+    if missing > 0 { faults.append("its output is truncated: \(missing) bytes were dropped") }
+    if masked > 0 {
+      faults.append("a secret was replaced by *** in its output (\(masked == 1 ? "once" : "\(masked) times"))")
+    }
+    if faults.isEmpty { return nil }
+    let remedy = masked > 0 ? ", which is not masked" : ", or raise jobs.max_output_bytes"
+    return .failed(
+      "job \(job) completed, but \(faults.joined(separator: ", and "))",
+      hints: ["write data to an --artifact\(remedy)", "--allow-partial accepts this output"])
+  }
+
+  /// The message as a line of warning, for a failure that the user accepts.
+  var asWarning: String { "warning: \(message.printableBelow)\n" }
+
   /// The failure of a command that could print only part of a job's output.
   static func truncated(_ job: String, missing: Int64) -> CommandFailure {
     .failed(

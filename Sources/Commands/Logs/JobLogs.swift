@@ -89,15 +89,20 @@ struct JobLogs: AsyncParsableCommand {
     guard let id else {
       let since = since.flatMap(TimeSpan.init(argument:)).map { Duration.seconds($0.seconds) }
       let logs = RunnerLogs(runner: runner ?? "", copy: copy, tail: tail, since: since)
-      return try await follow ? logs.run() : logs.latest()
+      return try await follow ? logs.run() : logs.latest(allowsPartial: arrays.allowPartial)
     }
     if follow, attempt == nil {
       // If this lookup fails, a run's steps are printed when it has ended.
       let job = try? await node.silent.call("job.get", ["job_id": .string(id)], timeout: .seconds(1))
-      if let run = RunLogs(job: job) { return try await run.print(by: copy, tail: tail) }
+      if let run = RunLogs(job: job) {
+        return try await run.print(by: copy, tail: tail, allowsPartial: arrays.allowPartial)
+      }
     }
     do { try await printJob(id, by: copy, on: node) } catch let failure as CommandFailure where attempt == nil {
-      try await RunLogs(JobGroup.stored(id, after: failure, arrays.check(on: node))).print(by: copy, tail: tail)
+      let group = try await JobGroup.stored(id, after: failure, arrays.check(on: node))
+      try await group.shortfall.check {
+        try await RunLogs(group).print(by: copy, tail: tail, allowsPartial: arrays.allowPartial)
+      }
     }
   }
 
@@ -106,8 +111,11 @@ struct JobLogs: AsyncParsableCommand {
       try await copy.run(id, tail: tail, attempt: attempt)
     }
     if last == 0, let run = RunLogs(job: try? await node.details(ofJob: id)) {
-      return try await run.print(by: copy, tail: tail)
+      return try await run.print(by: copy, tail: tail, allowsPartial: arrays.allowPartial)
     }
-    if missing > 0 { throw CommandFailure.truncated(id, missing: missing) }
+    guard missing > 0 else { return }
+    let failure = CommandFailure.truncated(id, missing: missing)
+    guard arrays.allowPartial else { throw failure }
+    copy.notice(failure.asWarning)
   }
 }

@@ -19,25 +19,26 @@ struct RunnerLogs {
   private static let maxConcurrent = 32
 
   /// Prints the last lines of the jobs that were created last.
-  func latest() async throws(CommandFailure) {
+  func latest(allowsPartial: Bool) async throws(CommandFailure) {
     let lines = Int64(min(max(tail ?? 100, 1), 1000))
     if let tail, tail > 1000 { copy.notice("warning: --tail: --runner prints at most 1000 lines, got \(tail)\n") }
     let answer = try await copy.node.answer(to: "get_runner_logs", ["actor_id": .string(runner), "lines": .int(lines)])
-      .warnIfIncomplete().result
     // No job is followed here; the object only assigns the line prefixes.
     let labels = FollowedJobs(maxConcurrent: 1)
-    for line in answer.elements where tail != 0 {
+    for line in answer.result.elements where tail != 0 {
       let job = line["job_id"]?.cell ?? ""
       copy.print(
         Array((line["message"]?.stringValue ?? "").utf8) + [UInt8(ascii: "\n")], of: job, label: labels.label(of: job),
         stream: line["level"] == "error" ? "stderr" : "stdout")
     }
+    let gaps = MissingMembers(answer).gaps(one: "its lines are missing", several: "their lines are missing")
+    try Shortfall(gaps, isAllowed: allowsPartial).check()
   }
 
   /// Follows the runner's jobs until the program is terminated.
   func run() async throws {
     // Fail early for an unknown runner, which would never produce events.
-    _ = try await copy.node.answer(to: "get_runner_status", ["actor_id": .string(runner)]).warnIfIncomplete()
+    MissingMembers(try await copy.node.answer(to: "get_runner_status", ["actor_id": .string(runner)])).warn()
     let followed = FollowedJobs(maxConcurrent: Self.maxConcurrent)
     try await withThrowingDiscardingTaskGroup { group in
       func startFollowing(_ job: String, attempt: Int64, byEvent: Bool) {

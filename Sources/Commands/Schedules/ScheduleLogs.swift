@@ -22,28 +22,38 @@ struct ScheduleLogs: AsyncParsableCommand {
   @Option(help: "Only stdout or only stderr.", completion: .list(["stdout", "stderr"])) var stream: String?
   @Option(help: ArgumentHelp("Start with this many trailing lines. (default: all)", valueName: "lines")) var tail: Int?
   @Flag(help: "Show when each line was written.") var timestamps = false
+  @OptionGroup var partial: PartialFlag
 
   func validate() throws { try JobLogs.check(tail: tail, stream: stream) }
 
   func run() async throws {
     let node = try NodeConnection.open(client)
-    let job = try await lastJob(on: node)
+    let schedule = try await node.call("schedule.get", ["name": .string(name), "runs": 20])
+    let doubt = "there may be a later run"
+    let gaps = MissingMembers(names: schedule["unreachable"]?.strings ?? []).gaps(one: doubt, several: doubt)
+    try await Shortfall(gaps, isAllowed: partial.allowPartial).check {
+      try await print(lastJob(of: schedule, on: node), from: node)
+    }
+  }
+
+  private func print(_ job: JSON, from node: NodeConnection) async throws {
     let copy = JobLogCopy(
       node: node, streams: ["stdout", "stderr"].filter { stream == nil || $0 == stream }, follows: follow,
       showsTimes: timestamps, printsJSON: client.json)
     defer { copy.finish() }
-    if let run = RunLogs(job: job) { return try await run.print(by: copy, tail: tail) }
+    if let run = RunLogs(job: job) {
+      return try await run.print(by: copy, tail: tail, allowsPartial: partial.allowPartial)
+    }
     let id = job[cell: "id"]
     let missing = try await copy.run(id, tail: tail).missing
-    if missing > 0 { throw CommandFailure.truncated(id, missing: missing) }
+    guard missing > 0 else { return }
+    let failure = CommandFailure.truncated(id, missing: missing)
+    guard partial.allowPartial else { throw failure }
+    copy.notice(failure.asWarning)
   }
 
   /// Finds the latest run that has started, and reports it and any later firing.
-  private func lastJob(on node: NodeConnection) async throws(CommandFailure) -> JSON {
-    let schedule = try await node.call("schedule.get", ["name": .string(name), "runs": 20])
-    if let nodes = schedule["unreachable"]?.elements.map(\.cell).joined(separator: ", ") {
-      StandardStreams.error("warning: \(nodes) cannot be reached; there may be a later run\n")
-    }
+  private func lastJob(of schedule: JSON, on node: NodeConnection) async throws(CommandFailure) -> JSON {
     let runs = schedule["runs"]?.elements ?? []
     for run in runs {
       let (time, outcome) = (run[cell: "at"], run[cell: "outcome"])

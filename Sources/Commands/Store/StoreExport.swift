@@ -15,7 +15,8 @@ struct StoreExport: AsyncParsableCommand {
       Nodes can keep running. The file gets
       mode 0600. See docs/operations/backup.md.
 
-      By default it reads the store directly, which with SQLite covers one node.
+      By default it reads the store directly. With SQLite that covers one node, so
+      on a member of a cluster it exits with 1, unless --allow-partial is given.
       With --cluster it calls a node with an admin key, and covers all members.
 
       EXAMPLES
@@ -38,6 +39,7 @@ struct StoreExport: AsyncParsableCommand {
 
   @Flag(help: "Resume an interrupted export to this file, if there is one.") var resume = false
   @Flag(help: "Export the whole cluster through a running node. Fails if a member is missing.") var cluster = false
+  @Flag(help: "Exit with 0 although the export lacks the other members of a SQLite cluster.") var allowPartial = false
   @OptionGroup var client: ClientOptions
 
   func validate() throws {
@@ -47,6 +49,7 @@ struct StoreExport: AsyncParsableCommand {
     if cluster && (resume || store.file != nil) {
       throw ValidationError("--cluster cannot be combined with --\(resume ? "resume" : "config")")
     }
+    if cluster, allowPartial { throw ValidationError("--cluster cannot be combined with --allow-partial") }
     let remote = [
       ("endpoint", client.endpoint.first), ("profile", client.profile), ("secret-file", client.secretFile),
       ("ca-file", client.caFile), ("tls-certificate", client.tlsCertificate), ("tls-key", client.tlsKey),
@@ -68,6 +71,9 @@ struct StoreExport: AsyncParsableCommand {
       }
       let counts = try await run.write(into: file, after: alreadyExported)
       report(counts, wasComplete: alreadyExported?.isComplete ?? false, missing: run.missingNodes)
+      if run.missingNodes.isEmpty { return }
+      let gap = "the export lacks the jobs on \(run.missingNodes.joined(separator: ", ")), and any in transfer to there"
+      try Shortfall([gap], hint: "--cluster exports all nodes", isAllowed: allowPartial).check()
     }
   }
 
@@ -107,11 +113,6 @@ struct StoreExport: AsyncParsableCommand {
   }
 
   private func report(_ counts: (jobs: Int, runners: Int), wasComplete: Bool = false, missing: [String] = []) {
-    if !missing.isEmpty {
-      StandardStreams.error(
-        "warning: the export lacks the jobs on \(missing.joined(separator: ", ")), and any in transfer to there; "
-          + "--cluster exports all nodes\n")
-    }
     if client.json {
       return StandardStreams.out(json: [
         "file": .string(output ?? "-"), "runners": .int(Int64(counts.runners)), "jobs": .int(Int64(counts.jobs)),

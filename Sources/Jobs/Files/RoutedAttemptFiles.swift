@@ -94,24 +94,21 @@ package final class RoutedAttemptFiles: AttemptFiles {
     if !source.attachments.secretEnvironment.isEmpty || files.router.local.catalog.deployments[source.runner] != nil {
       masked = try await files.routing.details(id, of: .all).history.masked(inAttempt: source.attempt)
     }
-    func file(_ path: String, size: Int, masked: Int) -> InputGroup {
+    func file(_ path: String, size: Int, unless fault: FileError?) -> InputGroup {
+      if let fault { return .unreadable(path, warning: "\(path) cannot be read: \(fault)") }
       let chunks = stride(from: 0, to: size, by: Chunk.bytes).map { "\(source.attempt):\($0)" }
-      return InputGroup(
-        source: path, tree: FileTree([FileEntry(path: path, size: size, chunks: chunks)]),
-        warning: masked > 0 ? MaskCounts.warning(about: path, count: masked) : nil)
+      return InputGroup(source: path, tree: FileTree([FileEntry(path: path, size: size, chunks: chunks)]))
     }
-    let (log, folder) = ("\(name)/stdout", "\(name)/artifacts")
-    var groups: [InputGroup] = []
-    var fault: FileError?
-    if output.dropped == 0 {
-      groups.append(file(log, size: output.offset, masked: masked?.stdout ?? 0))
-    } else {
-      if artifacts.files.isEmpty, source.returnedBytes == nil { fault = Self.truncation(of: id) }
-      groups.append(.unreadable(log, warning: "\(log) cannot be read: \(Self.truncation(of: id))"))
-    }
+    // Masked data is as wrong as truncated data, and the original would leak through this job's output.
+    var fault = output.dropped > 0 ? Self.truncation(of: id) : Self.masking(masked?.stdout, in: "output", of: id)
+    var groups = [file("\(name)/stdout", size: output.offset, unless: fault)]
     if let size = source.returnedBytes {
-      groups.append(file("\(name)/result", size: size, masked: masked?.result ?? 0))
+      // A task's data is its return value, and its output only a log.
+      fault = Self.masking(masked?.result, in: "result", of: id)
+      groups.append(file("\(name)/result", size: size, unless: fault))
     }
+    if !artifacts.files.isEmpty { fault = nil }
+    let folder = "\(name)/artifacts"
     let tree = artifacts.files.isEmpty ? FileTree(directory: folder) : artifacts.moved(into: folder)
     return Source(groups: groups + [InputGroup(source: folder, tree: tree)], fault: fault)
   }
@@ -126,6 +123,11 @@ package final class RoutedAttemptFiles: AttemptFiles {
 
   private static func truncation(of id: JobID) -> FileError {
     FileError("the output of job \"\(id)\" is truncated; raise jobs.max_output_bytes, or write it to an artifact")
+  }
+
+  private static func masking(_ count: Int?, in part: String, of id: JobID) -> FileError? {
+    guard let count, count > 0 else { return nil }
+    return FileError(MaskCounts.warning(about: "the \(part) of job \"\(id)\"", count: count))
   }
 
   package func chunks(_ names: [String], from origin: String) async throws -> [[UInt8]] {

@@ -4,15 +4,6 @@ import Supervisor
 // `wait_seconds` of `job.run` and `job.result`, for clients behind proxies that time out long requests.
 
 extension SupervisorAPI {
-  /// Encodes the result of `job.run` or `job.result`, which is never a notice in place of the output.
-  func response(_ result: JobResult, of id: JobID) async throws(JSONRPCError) -> JSON {
-    if case .success(let text) = result, MessageText.isResultNotice(text), await registry.jobs.isNotice(result, of: id)
-    {
-      throw .responseTooBig(limit: maximumResponseBytes, hint: "read the output with job.logs")
-    }
-    return .result(result)
-  }
-
   /// The result of a job, if it ends in time.
   /// - Parameter seconds: how long to wait at most; `nil` for no limit.
   /// - Throws: `notFinished` (-32011) with the job's state on timeout. The job keeps running.
@@ -35,15 +26,15 @@ extension SupervisorAPI {
   }
 
   /// Creates and starts a job, and returns the response with its result.
-  func run(_ job: Job, within seconds: Int64?, _ grant: Grant, _ call: APICall) async throws(JSONRPCError) -> JSON {
-    if let seconds {
+  func run(_ job: Job, _ terms: ResultTerms, _ grant: Grant, _ call: APICall) async throws(JSONRPCError) -> JSON {
+    if let seconds = terms.waitSeconds {
       try await start(job, grant, call)
-      return try await response(result(job.id, grant, within: seconds), of: job.id)
+      return try await response(result(job.id, grant, within: seconds), of: job.id, terms)
     }
     let result = try await creating(by: grant, call) { () async throws(SupervisorError) in
       try await registry.submissions.run(job)
     }
-    return try await response(result, of: job.id)
+    return try await response(result, of: job.id, terms)
   }
 
   /// Creates and starts a job, unless that was done before.
@@ -55,12 +46,5 @@ extension SupervisorAPI {
         guard case .store(.wrongState(_, let status)) = error, status.isFinal else { throw error }
       }
     }
-  }
-}
-
-extension Params {
-  /// `wait_seconds`; `nil` when it is not given.
-  func waitSeconds() throws(JSONRPCError) -> Int64? {
-    optional("wait_seconds") == nil ? nil : try int("wait_seconds", in: 0...86_400, default: 0)
   }
 }

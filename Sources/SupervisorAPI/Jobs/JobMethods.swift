@@ -7,8 +7,8 @@ extension SupervisorAPI {
   var jobMethods: [String: Method<APICall>] {
     [
       "jobs.create": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let (job, grant) = try acceptJob(params, call)
-        if job.options != nil { try await checkUploads(of: job) }
+        let (given, grant) = try acceptJob(params, call)
+        let job = given.options == nil ? given : try await settlingOptions(of: given)
         // `creating` maps errors and records the key's name as the cause of the job's events.
         try await creating(by: grant, call) { () async throws(SupervisorError) in
           try await registry.submissions.create(job)
@@ -17,22 +17,22 @@ extension SupervisorAPI {
       },
       "job.run": Method<APICall>(parameters: ["params"], tooBigHint: "read the output with job.logs") {
         (params, call) async throws(JSONRPCError) in
-        let (job, grant) = try acceptJob(params, call)
-        if job.options != nil { try await checkUploads(of: job) }
+        let (given, grant) = try acceptJob(params, call)
+        let job = given.options == nil ? given : try await settlingOptions(of: given)
         audit?.accepted("job.run", params, call, authenticator)
-        let seconds = try params.waitSeconds()
+        let terms = try ResultTerms(params)
         // A plain echo job does not wait, and would only pay for a further task.
-        if job.executor == .echo, job.options == nil { return try await run(job, within: seconds, grant, call) }
+        if job.executor == .echo, job.options == nil { return try await run(job, terms, grant, call) }
         return try await waits.wait(for: job.id) { () async throws(JSONRPCError) in
-          try await run(job, within: seconds, grant, call)
+          try await run(job, terms, grant, call)
         }
       }
       .trailed(by: "wait_seconds")
       // A JSON-RPC notification (a call without an id) gets no result, so it starts the job without waiting for its
       // end. Waiting would only delay later responses.
       .notified { (params, call) async throws(JSONRPCError) in
-        let (job, grant) = try acceptJob(params, call)
-        if job.options != nil { try await checkUploads(of: job) }
+        let (given, grant) = try acceptJob(params, call)
+        let job = given.options == nil ? given : try await settlingOptions(of: given)
         audit?.accepted("job.run", params, call, authenticator)
         try await start(job, grant, call)
         return .null
@@ -73,16 +73,17 @@ extension SupervisorAPI {
         JSON.write(job, onHold: reason, into: &bytes)
       },
       "job.result": Method<APICall>(
-        parameters: ["job_id"], byName: ["secret", "wait_seconds"], tooBigHint: "read the output with job.logs"
+        parameters: ["job_id"], byName: ["secret", "wait_seconds", "allow_partial"],
+        tooBigHint: "read the output with job.logs"
       ) {
         (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call)
         let id: JobID = try params.name("job_id")
-        let seconds = try params.waitSeconds()
+        let terms = try ResultTerms(params)
         return try await waits.wait(for: id) { () async throws(JSONRPCError) in
-          let result = try await result(id, grant, within: seconds)
+          let result = try await result(id, grant, within: terms.waitSeconds)
           try authenticator.recheck(params, call)
-          return try await response(result, of: id)
+          return try await response(result, of: id, terms)
         }
       }
       .trailed(by: "wait_seconds")
@@ -102,10 +103,21 @@ extension SupervisorAPI {
     let grant = try authenticator.admit(params, call)
     let job = try params.job().traced(by: call.trace).reading(from: grant.runners)
     try authorize(job, grant)
-    reportIgnoredFields(params, except: ["secret", "job", "wait_seconds"], call)
+    reportIgnoredFields(params, except: ["secret", "job", "wait_seconds", "allow_partial", "defaults"], call)
     reportIgnoredFields(ofJob: try params.params("job"), call)
     try authenticator.countCall(creating: CollectionOfOne(job))
     return (job, grant)
+  }
+
+  /// Checks a job's options and uploads, and keeps the defaults that it has asked for if the cluster can store them. A
+  /// bare job has none of these, and is spared the suspension.
+  private func settlingOptions(of job: Job) async throws(JSONRPCError) -> Job {
+    if JobMistakes.mayConcern(job) {
+      var mistakes = JobMistakes(registry)
+      try await mistakes.refuse(job, at: "params.job")
+    }
+    try await checkUploads(of: job)
+    return job.hasDefaults ? try await adoptingDefaults([job])[0] : job
   }
 
   private static let knownJobFields = JobField.all.map(\.name)

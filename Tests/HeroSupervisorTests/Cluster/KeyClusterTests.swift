@@ -49,7 +49,8 @@ struct KeyClusterTests {
       try await scene.register("r", at: "n1")
       let key = try await create("ci", scopes: ["user"], at: "n1", in: scene)
       let endpoint = try #require(await scene.endpoints["n2"])
-      let client = SupervisorClient(endpoints: [try Endpoint(parsing: endpoint)], secret: key, loop: scene.loop)
+      let client = SupervisorClient(
+        endpoints: [try Endpoint(parsing: endpoint)], secret: key, loop: scene.loop, limits: .withoutPatience)
       let job: JSON = [
         "id": "j", "caller_id": "", "context_id": "", "payload": "sleep 600", "runner": "r", "executor": "shell",
         "timeout": 0, "env_vars": [:], "created_at": "", "updated_at": "",
@@ -133,7 +134,8 @@ struct KeyClusterTests {
 
   private func codeWithoutKey(at node: String, in scene: ClusterScene) async throws -> Int {
     let endpoint = try #require(await scene.endpoints[node])
-    let client = SupervisorClient(endpoints: [try Endpoint(parsing: endpoint)], loop: scene.loop)
+    let client = SupervisorClient(
+      endpoints: [try Endpoint(parsing: endpoint)], loop: scene.loop, limits: .withoutPatience)
     var code = 0
     do { _ = try await client.call("list_runners", .array([]), timeout: .seconds(30)) } catch ClientError.rpc(
       let refused, _, _)

@@ -132,7 +132,7 @@ struct ClusterCommandTests {
   }
 
   @Test(
-    "warn of members that cannot be reached, and print what there is",
+    "print what there is if members cannot be reached, and fail unless that is allowed",
     arguments: [
       (["runner", "list"], "their data is missing"), (["runner", "list", "--quiet"], "their data is missing"),
       (["runner", "list", "--json"], "their data is missing"), (["runner", "status"], "their data is missing"),
@@ -141,18 +141,22 @@ struct ClusterCommandTests {
     ])
   func missing(arguments: [String], consequence: String) async throws {
     let node = try await node(unreachable: "n3, n4")
-    let tool = try CommandLineTool(arguments, environment: ["HERO_ENDPOINTS": node.endpoint])
-    try tool.start()
-    let outcome = await tool.outcome()
-    #expect(outcome.status == 0 && !outcome.output.isEmpty)
-    #expect(outcome.error == "warning: n3, n4 cannot be reached; \(consequence)\n")
+    let gap = "n3, n4 cannot be reached; \(consequence)\n"
+    let failure = "hero-supervisor: \(gap)  --allow-partial accepts an incomplete result\n"
+    for (flags, status, error) in [([], 1, failure), (["--allow-partial"], 0, "warning: \(gap)")] {
+      let tool = try CommandLineTool(arguments + flags, environment: ["HERO_ENDPOINTS": node.endpoint])
+      try tool.start()
+      let outcome = await tool.outcome()
+      #expect(Int(outcome.status) == status && !outcome.output.isEmpty)
+      #expect(outcome.error == error)
+    }
     await node.stop()
   }
 
   @Test("say so of one member in the singular, and nothing when none is missing")
   func oneMissing() async throws {
     let lacking = try await node(unreachable: "n3")
-    let warned = try await CommandLineTool.run("job", "list", "--endpoint", lacking.endpoint)
+    let warned = try await CommandLineTool.run("job", "list", "--allow-partial", "--endpoint", lacking.endpoint)
     #expect(warned.error == "warning: n3 cannot be reached; its data is missing\n")
     await lacking.stop()
     let whole = try await node()

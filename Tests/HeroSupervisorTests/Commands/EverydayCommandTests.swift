@@ -39,11 +39,6 @@ struct EverydayCommandTests {
     #expect(output == "whole\nhead\n1\nYf9i\n")
   }
 
-  @Test func `a repeated option that takes one value gets a warning`() async throws {
-    let output = try await withNode("hero job run -r r --env A=1 --env B=2 --limit a:1 --limit=b:1 'echo $A$B'")
-    #expect(output == "warning: --limit is repeated; only its last value is used\n12\n")
-  }
-
   @Test func `truncated output fails the command and has no marker in it`() async throws {
     let output = try await withNode(
       #"""
@@ -58,7 +53,8 @@ struct EverydayCommandTests {
       hero job logs j --tail 50000 >got 2>why; echo $?
       """#)
     let failure = "1\nhero-supervisor: the output of job j is truncated: 1640319 bytes were dropped\n"
-    #expect(output == "0\n\(failure)\(failure)1\n\"truncated\": true\n400000\n0\n1\n")
+    let result = "1\nhero-supervisor: job j completed, but its output is truncated: 1640319 bytes were dropped\n"
+    #expect(output == "0\n\(result)\(failure)1\n\"truncated\": true\n400000\n0\n1\n")
   }
 
   @Test func `output that looks like the marker is complete`() async throws {
@@ -91,16 +87,17 @@ struct EverydayCommandTests {
     #expect(output == "working; 42")
   }
 
-  @Test func `only an ignored file on standard input causes a warning`() async throws {
+  @Test func `only an ignored file on standard input is refused`() async throws {
     let output = try await withNode(
       #"""
       printf 'true\ntrue\n' >data
-      hero job run -r r cat <data
+      "$P" job run -r r cat <data; echo $?
       hero job run -r r - <data
       hero job run -r r --file /dev/stdin <data
       while read -r line; do hero job run -r r "$line"; done <data
       """#)
-    #expect(output == "warning: standard input is not passed to the job; pass it with --stdin -\n")
+    let refusal = "hero-supervisor: standard input is not passed to the job, so nothing was submitted\n"
+    #expect(output == refusal + "  pass it with --stdin -, or discard it with </dev/null\n2\n")
   }
 
   @Test func `scripts saved on Windows run, and data stays exact`() async throws {

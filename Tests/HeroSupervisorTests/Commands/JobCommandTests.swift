@@ -190,14 +190,16 @@ struct JobCommandTests {
     await node.stop()
   }
 
-  @Test("stop waiting on Ctrl-C with 130, and say how to go on")
+  @Test("only stop waiting on Ctrl-C when asked to, and say how to go on")
   func interrupt() async throws {
     let node = try await FakeNode { call throws(JSONRPCError) in
       // Until the node is stopped.
       try? await Task.sleep(for: .seconds(3600))
       return .null
     }
-    let tool = try CommandLineTool(["job", "run", "--endpoint", node.endpoint, "-r", "r", "--id", "j1", "sleep 60"])
+    let tool = try CommandLineTool([
+      "job", "run", "--no-stop-on-interrupt", "--endpoint", node.endpoint, "-r", "r", "--id", "j1", "sleep 60",
+    ])
     try tool.start()
     #expect(await node.called("job.run"))
     tool.interrupt()

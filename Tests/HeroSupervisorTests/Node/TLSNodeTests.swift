@@ -160,7 +160,7 @@ struct TLSNodeTests {
       try await withThrowingTaskGroup(of: Int.self) { group in
         for number in 0..<clients {
           group.addTask {
-            let client = SupervisorClient(endpoints: [endpoint], tls: context, loop: loop)
+            let client = SupervisorClient(endpoints: [endpoint], tls: context, loop: loop, limits: .withoutPatience)
             var calls = 0
             while !stopped.isSet {
               _ = try await client.call("list_runners", timeout: .seconds(60))
@@ -174,7 +174,7 @@ struct TLSNodeTests {
         return try await group.reduce(0, +)
       }
     }
-    let observer = SupervisorClient(endpoints: [endpoint], tls: context, loop: loop)
+    let observer = SupervisorClient(endpoints: [endpoint], tls: context, loop: loop, limits: .withoutPatience)
     var expected: Int64 = 0
     for n in 1...10 {
       let issued = try authority.node("node-\(n)", days: 10 + n)

@@ -172,7 +172,7 @@ actor ClusterScene {
     ports[name] = node.log.firstMatch(of: /cluster port open.* listen=([0-9.:]+)/).map { String($0.1) }
     await clients[name]?.close()
     clients[name] = SupervisorClient(
-      endpoints: [try Endpoint(parsing: endpoint)], secret: try secret(of: name), loop: loop)
+      endpoints: [try Endpoint(parsing: endpoint)], secret: try secret(of: name), loop: loop, limits: .withoutPatience)
   }
 
   /// The admin key that a node accepts.

@@ -42,9 +42,11 @@ final class CommandLineTool {
   ) throws {
     self.program = program
     self.arguments = arguments
-    self.environment = ["HOME": directory.path, "HERO_DATA_DIR": directory.path, "PATH": "/usr/bin:/bin"].merging(
-      environment
-    ) { $1 }
+    // A test of an outage's error must not wait for it to pass. An empty value restores the default.
+    let standard = [
+      "HOME": directory.path, "HERO_DATA_DIR": directory.path, "PATH": "/usr/bin:/bin", "HERO_PATIENCE": "0",
+    ]
+    self.environment = standard.merging(environment) { $1 }
     self.input = input.map { [directory] in directory.write($0, to: "in") } ?? "/dev/null"
     self.terminal = terminal
     self.readsTerminal = readsTerminal

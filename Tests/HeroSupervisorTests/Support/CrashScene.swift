@@ -91,7 +91,8 @@ actor CrashScene {
   /// Calls one method after another until the node is gone.
   func client(_ endpoint: String, _ generator: SplitMix) async {
     var dice = generator
-    let client = SupervisorClient(endpoints: [try! Endpoint(parsing: endpoint)], secret: secret, loop: loop)
+    let client = SupervisorClient(
+      endpoints: [try! Endpoint(parsing: endpoint)], secret: secret, loop: loop, limits: .withoutPatience)
     do throws(ClientError) {
       var mine: [String] = []
       while true {
@@ -188,7 +189,8 @@ actor CrashScene {
 
   /// Compares what the node says with what clients were told: the newest jobs, or all.
   func check(_ endpoint: String, all: Bool) async throws {
-    let client = SupervisorClient(endpoints: [try Endpoint(parsing: endpoint)], secret: secret, loop: loop)
+    let client = SupervisorClient(
+      endpoints: [try Endpoint(parsing: endpoint)], secret: secret, loop: loop, limits: .withoutPatience)
     var found: Set<String> = []
     var cursor: JSON?
     repeat {
@@ -212,7 +214,8 @@ actor CrashScene {
 
   /// Waits until every job that was acknowledged as started has ended.
   func finish(_ endpoint: String) async throws {
-    let client = SupervisorClient(endpoints: [try Endpoint(parsing: endpoint)], secret: secret, loop: loop)
+    let client = SupervisorClient(
+      endpoints: [try Endpoint(parsing: endpoint)], secret: secret, loop: loop, limits: .withoutPatience)
     for (id, entry) in ledger.entries where entry.isStarted && entry.result == nil {
       if id.hasPrefix("long") {
         ledger[id].stopAsked = true

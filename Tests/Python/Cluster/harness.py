@@ -191,14 +191,16 @@ class Member(Node):
         call = functools.partial(super().respond, method, params, key)
         return through_stall(self.others, call, missing) if TRAITS.get(method, {}).get("repeatable") else call()
 
-    def cli(self, *arguments, **options):
+    def cli(self, *arguments, check=True, **options):
         def missing(done):
             return ", ".join(re.findall(r"((?:\w+, )*\w+) cannot be reached", done.stderr)).split(", ")
 
-        call = functools.partial(super().cli, *arguments, **options)
+        call = functools.partial(super().cli, *arguments, check=False, **options)
         first, second, *_ = *arguments, None, None
         is_read = first in READING_COMMANDS or second in READING_VERBS
-        return through_stall(self.others, call, missing) if is_read else call()
+        done = through_stall(self.others, call, missing) if is_read else call()
+        assert not check or done.returncode == 0, f"{arguments} exited with status {done.returncode}: {done.stderr}"
+        return done
 
 
 class Cluster:

@@ -166,7 +166,9 @@ def test_an_export_during_moves_has_each_job_once_and_in_order(sandbox, new_stor
 def test_an_export_says_which_member_is_missing(sandbox, new_store):
     cluster = Cluster(sandbox, new_store("sqlite"), size=2)
     n1, n2 = cluster.nodes
-    wait_for("the warning", lambda: "lacks the jobs on n2" in n1.cli("store", "export").stderr)
+    wait_for("the warning", lambda: "lacks the jobs on n2" in n1.cli("store", "export", "--allow-partial").stderr)
+    done = n1.cli("store", "export", check=False)
+    assert done.returncode == 1 and done.stdout and "--cluster exports all nodes" in done.stderr
     first = n1.call("store.export")
     cluster.stop(n2)
     assert "n2" in n1.respond("store.export", {"cursor": first["cursor"]})["error"]["message"]
@@ -193,7 +195,7 @@ def test_an_api_that_a_created_key_closed_stays_closed(sandbox):
             return client.list_runners() == []
         return False
 
-    config = {"auth": {}, "cluster": {"listen": "127.0.0.1:0"}}
+    config = {"auth": {}, "cluster": {"listen": "127.0.0.1:0", "keys": ["ab" * 32]}}
     origin, target = (Node(sandbox, BINARY, name, config) for name in ("origin", "target"))
     assert is_open(origin.start())
     admin = (origin.data / "admin.secret").read_text().strip()
@@ -225,5 +227,5 @@ def test_an_interrupted_export_of_an_older_version_starts_again(sandbox):
     node.call("jobs.create", job=job("late", "r", "true"))
     node.cli("store", "export", "--resume", "--output", "interrupted")
     resumed = path.read_text()
-    assert json.loads(resumed.splitlines()[0])["version"] == 5
+    assert json.loads(resumed.splitlines()[0])["version"] == 6
     assert [each["id"] for each in lines(resumed, "job")] == ["early", "late"]

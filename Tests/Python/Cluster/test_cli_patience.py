@@ -5,10 +5,11 @@ import threading
 
 from database import outage
 from harness import ENDLESS_LEASE, Cluster, settled, sql, with_lease
-from live_nodes import BINARY, KEY, PATIENCE, job, wait_for
+from live_nodes import BINARY, KEY, PATIENCE, Node, job, wait_for
 
 RUNNERS = {"runners": [{"name": "default"}]}
 UNREACHABLE, REFUSED = 3, 4
+EVERYDAY = {"status": ["job", "status", "earlier"], "submit": ["job", "submit", "true"], "run": ["run", "true"]}
 # Notes each job that a transaction leaves in the status `created`.
 NOTE_UNQUEUED_JOBS = """
 CREATE TABLE unqueued (id TEXT);
@@ -26,6 +27,15 @@ class Command:
 
     def expect(self, status, text=""):
         assert self.process.wait(PATIENCE) == status and text in self.log.read_text(), self.log.read_text()
+
+    def wait_for_retry(self):
+        # `run` reports that it waits by its job's id.
+        wait_for(self.log.read_text, lambda: "warning: " in self.log.read_text())
+
+
+def default(node):
+    """The variables for the default patience, with a cache of the test's own."""
+    return {"HERO_PATIENCE": "", "XDG_CACHE_HOME": str(node.sandbox.path)}
 
 
 def test_job_submit_never_commits_a_job_without_queueing_it(sandbox, new_store):
@@ -56,14 +66,20 @@ def test_patience_outlasts_the_database_and_the_node(sandbox, new_store):
         reading = Command(node, "reading", *status, HERO_PATIENCE="10m")
         submitting = Command(node, "submitting", "job", "submit", "--patience", "10m", "--unique", "sync", "true")
         running = Command(node, "running", "job", "run", "--patience", "10m", "echo hello")
-        impatient = Command(node, "impatient", *status)
+        by_default = [Command(node, name, *words, **default(node)) for name, words in EVERYDAY.items()]
+        impatient = Command(node, "impatient", *status, HERO_PATIENCE="0")
+        Command(node, "diagnosis", "health", "--ready", **default(node)).expect(1)
+        for command in by_default:
+            command.wait_for_retry()
         # The flag overrides the variable.
         Command(node, "brief", *status, "--patience", "2s", HERO_PATIENCE="10m").expect(UNREACHABLE)
         impatient.expect(REFUSED)
     reading.expect(0, "completed")
+    for command in by_default:
+        command.expect(0)
     submitting.expect(0)
     running.expect(0, "hello\n")
-    wait_for(node.jobs, lambda: [each["status"] for each in node.jobs()] == ["completed"] * 3)
+    wait_for(node.jobs, lambda: [each["status"] for each in node.jobs()] == ["completed"] * 5)
 
     refusal = node.cli("job", "status", "absent", check=False).returncode
     Command(node, "absent", "job", "status", "absent", "--patience", "10m").expect(refusal, "absent")
@@ -75,6 +91,35 @@ def test_patience_outlasts_the_database_and_the_node(sandbox, new_store):
     Command(node, "down", *status, "--patience", "2s").expect(UNREACHABLE)
     cluster.start(node)
     waiting.expect(0, "completed")
+
+
+def test_by_default_a_command_waits_only_where_a_node_has_answered(sandbox):
+    node = Node(sandbox, BINARY, "n1", RUNNERS).start()
+    node.cli("job", "run", "--id", "earlier", "true")
+    status, variables = EVERYDAY["status"], default(node)
+    socket = f"unix:{node.data}/api.sock"
+    node.stop()
+    never_asked = Command(node, "never-asked", *status, **variables)
+    no_node = Command(node, "no-node", *status, f"--endpoint=unix:{sandbox.path}/api.sock", **variables)
+    for command in never_asked, no_node:
+        command.expect(UNREACHABLE)
+        assert "retrying" not in command.log.read_text()
+
+    node.start()
+    Command(node, "first", *status, **variables).expect(0)
+    node.stop()
+    waiting = [Command(node, name, *words, **variables) for name, words in EVERYDAY.items()]
+    waiting.append(Command(node, "local", *status, "--endpoint", socket, **variables))
+    for words, code in (["status"], UNREACHABLE), (["cluster", "status"], UNREACHABLE), (["health"], 1):
+        diagnosis = Command(node, f"diagnosis-{words[0]}", *words, **variables)
+        diagnosis.expect(code)
+        assert "retrying" not in diagnosis.log.read_text()
+    for command in waiting:
+        command.wait_for_retry()
+    node.start()
+    for command in waiting:
+        command.expect(0, "retrying for up to 60 s")
+    assert len(node.jobs()) == 3
 
 
 def test_a_dropped_tls_handshake_counts_as_an_outage(sandbox):

@@ -60,7 +60,7 @@ def test_variables_reach_jobs_and_services(project):
     assert f"secret set password --runner {project.name}" in project.refusal()
     set_secret(project, "password", "correct-horse")
     project.apply()
-    assert project.run("--env=B=own", 'echo "$A $B $S ${#S} $HERO_CODE"') == "1 own *** 13 \n"
+    assert project.run("--env=B=own", "--allow-partial", 'echo "$A $B $S ${#S} $HERO_CODE"') == "1 own *** 13 \n"
     assert project.run("--env=S=plain", "echo $S") == "plain\n"
     node.cli("runner", "set", project.name, "--env", "A=3", "--unset", "secret-env.S")
     node.cli("runner", "rollback", project.name)

@@ -6,11 +6,12 @@ import hashlib
 import json
 import os
 import sqlite3
+import subprocess
 import urllib.request
 
 import pytest
 from harness import Cluster, error_code, sql
-from live_nodes import BINARY, KEY, STORES, Sandbox, job, wait_for
+from live_nodes import BINARY, ENVIRONMENT, KEY, STORES, Sandbox, job, wait_for
 
 
 @pytest.fixture(scope="module", params=STORES)
@@ -182,21 +183,55 @@ def test_a_task_with_a_truncated_log_provides_its_result(cluster, node):
         assert done.returncode == 1 and 'job "chatty" is truncated' in done.stderr
 
 
+def test_a_masked_return_value_is_no_input(cluster, node):
+    cluster.runner("leaky", node, workers="remote")
+    node.call("secret.set", runner="leaky", name="s", value="postgres")
+    for name, result in ("in-log", 0), ("in-result", 1):
+        node.call("jobs.submit", jobs=[job(name, "leaky", executor="task", secret_env={"S": "s"})])
+        [leased] = node.call("work.fetch", runner="leaky", worker="w", features=["secrets"], wait_seconds=60)
+        masked = {"stdout": 1 - result, "stderr": 0, "result": result}
+        node.call("work.finish", lease=leased["lease"], success='"***"', masked=masked)
+    assert node.call("job.result", job_id="in-log") == {"success": '"***"'}
+    assert run(node, "after-log", "cat a/result", input_from={"a": "in-log"}) == {"success": '"***"'}
+    assert error_code(node, "job.result", job_id="in-result") == -32008
+    assert "secret was replaced" in run(node, "after-result", "true", input_from={"a": "in-result"})["error"]
+
+
 @pytest.mark.parametrize("cluster", STORES[:1], indirect=True)
-def test_masked_output_comes_with_a_warning(cluster, node):
+def test_masked_output_is_an_error(cluster, node):
     cluster.nodes[1].call("secret.set", runner="local", name="s", value="postgres")
     command = ["job", "run", "-r", "local", "--secret-env", "S=s"]
     for arguments in (
         [*command, "--id", "dump", "echo OWNER TO postgres"],
         [*command, "--array", "1-1", "echo OWNER TO postgres"],
-        ["job", "run", "-r", "worker", "--input-from", "a=dump", "cat a/stdout"],
         ["job", "result", "dump"],
-        ["job", "logs", "dump"],
     ):
-        done = node.cli(*arguments)
-        assert done.stdout == "OWNER TO ***\n" and "(once); write data to an artifact" in done.stderr, arguments
-    assert json.loads(node.cli("job", "result", "dump", "--json").stdout)["masked"] == 1
-    assert "(2 times)" in node.cli(*command, r"printf '\377postgres postgres'", "--json").stderr
+        failed, allowed = node.cli(*arguments, check=False), node.cli(*arguments, "--allow-partial")
+        assert (failed.returncode, failed.stdout, allowed.stdout) == (1, "OWNER TO ***\n", "OWNER TO ***\n"), arguments
+        assert all("completed, but a secret was replaced" in done.stderr for done in (failed, allowed)), arguments
+    # So many results are fetched as one page.
+    assert "20 of 20 jobs are incomplete" in node.cli(*command, "--array", "1-20", "echo postgres", check=False).stderr
+    assert "(once); write data to an artifact" in node.cli("job", "logs", "dump").stderr
+    assert node.cli("job", "wait", "dump").stdout == "dump  completed\n"
+    error = node.respond("job.result", {"job_id": "dump"})["error"]
+    facts = [error["data"][name] for name in ("cause", "status", "masked", "output")]
+    assert (error["code"], facts) == (-32008, ["output_masked", "completed", 1, "OWNER TO ***\n"])
+    assert node.call("job.result", job_id="dump", allow_partial=True) == {"success": "OWNER TO ***\n"}
+
+    screen, terminal = os.openpty()
+    environment = ENVIRONMENT | {"HERO_ENDPOINTS": node.address, "HERO_SECRET": KEY}
+    assert subprocess.run([BINARY, "job", "result", "dump"], env=environment, stdout=terminal).returncode == 0
+    os.close(screen)
+    os.close(terminal)
+
+    loaded = node.cli("job", "run", "-r", "worker", "--input-from", "a=dump", "echo started", check=False)
+    assert (loaded.returncode, loaded.stdout) == (1, "") and "write data to an artifact" in loaded.stderr
+    node.cli(*command, "--detach", "--id", "logs-and-dumps", "--artifact", "f", "echo $S | tee f")
+    script = "! cat a/stdout && wc -c <a/artifacts/f"
+    assert run(node, "loads", script, input_from={"a": "logs-and-dumps"}) == {"success": "9\n"}
+
+    assert json.loads(node.cli("job", "result", "dump", "--json", check=False).stdout)["masked"] == 1
+    assert "(2 times)" in node.cli(*command, r"printf '\377postgres postgres'", "--json", check=False).stderr
     assert "(once)" in node.cli(*command, "echo postgres; false", check=False).stderr
     assert node.cli(*command, "echo '***'").stderr == ""
 

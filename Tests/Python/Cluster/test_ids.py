@@ -220,7 +220,7 @@ def test_duplicates_with_different_artifacts_are_both_kept(sandbox, new_store):
     def run_and_export(node):
         for name, script in scripts.items():
             settled(node, "job.run", job=job(name, "a", script, artifacts=["f"]))
-        node.cli("store", "export", "--output", f"{node.name}.export")
+        node.cli("store", "export", "--allow-partial", "--output", f"{node.name}.export")
 
     def contents(node):
         return sorted(node.http("GET", f"/artifacts?job={found['id']}&path=f")[1] for found in node.jobs())

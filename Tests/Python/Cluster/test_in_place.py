@@ -144,7 +144,7 @@ def test_jobs_keep_their_process_output_and_status(sandbox, store, background):
         halves = ('printf "<%s" "$T" | head -c 31', 'printf "%s>" "$T" | tail -c +31')
         s.begin(f"{r}-secret", r, *halves, secret_env={"T": "token"})
         s.call("secret.set", runner=r, name="token", value="a later value")
-        s.begin(f"{r}-stopping", r, f"trap 'touch {s.gates.path}/{r}.term' TERM", max_attempts=3)
+        s.begin(f"{r}-stopping", r, f"trap 'touch {s.gates.path}/{r}.term' TERM", max_attempts=3, retry_on=[])
         background(s.other.respond, "job.stop", {"job_id": f"{r}-stopping"})
         wait_for("the signal", (s.gates.path / f"{r}.term").exists)
         s.begin(f"{r}-stopped", r)
@@ -180,7 +180,7 @@ def test_jobs_keep_their_process_output_and_status(sandbox, store, background):
         assert "success" in s.result(f"{r}-large")
         is_whole = s.other.cli("job", "logs", f"{r}-large").stdout == data
         assert is_whole
-        assert s.result(f"{r}-secret") == {"success": "<***>"}
+        assert s.call("job.result", job_id=f"{r}-secret", allow_partial=True) == {"success": "<***>"}
         assert s.result(f"{r}-files")["success"].split()[0] == hashlib.md5(data.encode()).hexdigest()
         assert "out" in s.other.cli("job", "artifacts", f"{r}-files").stdout
         assert is_alive(s.pid(f"{r}-closed"))

@@ -24,7 +24,7 @@ def run(node, command, name, *flags):
     return node.cli(*command.split(), f"part={name}" if "--input-from" in command else name, *flags, check=False)
 
 
-def test_every_command_warns_and_fails_on_request(node):
+def test_every_command_fails_unless_a_part_is_allowed(node):
     # The largest size counts, and another job of the context is no member.
     for ranges in "1-2", "1-4":
         node.cli("job", "run", "-r", "r", "--id", "a", "--array", ranges, "true")
@@ -35,7 +35,11 @@ def test_every_command_warns_and_fails_on_request(node):
     node.cli("job", "delete", "a.2", "a.3")
     gap = '2 of the 4 jobs of "a" are missing'
     for command in READERS + DEPENDENTS:
-        done, refused = run(node, command, "a"), run(node, command, "a", "--must-exist")
+        done, refused = run(node, command, "a", "--allow-partial"), run(node, command, "a", "--must-exist")
+        failed = run(node, command, "a")
+        assert failed.returncode == failed.stderr.count(gap) == 1 and "--allow-partial" in failed.stderr, command
+        # A reader prints what there is, and a dependent is not submitted.
+        assert failed.stdout == (done.stdout if command in READERS else ""), command
         assert (done.returncode, done.stderr.count(f"warning: {gap}")) == (0, 1), command
         assert (refused.returncode, refused.stdout, gap in refused.stderr) == (2, "", True), command
     for command in "job show", "job status":
@@ -62,4 +66,5 @@ def test_every_kind_of_array_has_a_size(node, kind):
     assert [run(node, *check, "--must-exist").returncode for check in checks] == [0, 0]
     node.cli("job", "delete", f"{array}.{member}")
     for check in checks:
-        assert f'warning: 1 of the 2 jobs of "{array}" is missing' in run(node, *check).stderr
+        done = run(node, *check)
+        assert done.returncode == 1 and f'1 of the 2 jobs of "{array}" is missing' in done.stderr

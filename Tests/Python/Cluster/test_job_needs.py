@@ -223,7 +223,11 @@ def test_each_node(shared, node):
     done = run("--resource", "gpus=3", "true")
     assert done.returncode == 1 and "n1: it has less than gpus=3" in done.stderr
     shared.stop(shared.nodes[1])
-    wait_for("the notice", lambda: "skipping node n2: it is down" in run("true").stderr)
+    wait_for("the notice", lambda: "node n2 got no job: it is down" in run("true").stderr)
+    for flags, status in ([], 1), (["--allow-partial"], 0), (["--require", "!fast"], 0):
+        done = run(*flags, "echo ran")
+        assert (done.returncode, done.stdout) == (status, "n1: ran\n"), flags
+    assert run("--detach", "true").returncode == 1
     shared.start(shared.nodes[1])
 
 

@@ -311,5 +311,5 @@ def test_recovery_from_the_loss_of_every_disk(machines, sandbox, store, new_stor
     assert all(n2.files()[name] == before[name] for name in ("ca.pem", "admin.secret", "cluster.keys"))
     assert n2.run("job", "logs", "before") == "hello\n"
     assert n2.run("key", "list", "--quiet") == "ci\n"
-    assert n2.run("job", "run", "--runner", "default", "--secret-env", "S=password", "echo $S ${#S}") == "*** 7\n"
+    assert n2.run("job", "run", "--allow-partial", "--secret-env", "S=password", "echo $S ${#S}") == "*** 7\n"
     echo(n2)

@@ -84,8 +84,12 @@ def test_results_name_the_node_whose_part_they_lack(cluster):
         assert settled(n1, method, **params)["unreachable"] == ["n3"], method
     assert exchange(n1, "jobs.list")[1] == "n3"
     assert [runner.get("unreachable") for runner in n1.call("get_all_runner_status")] == [None, ["n3"]]
-    for command in ("runner status", "runner status r", "webhook list", "job logs --runner r", "cluster top"):
-        assert "n3 cannot be reached" in n1.cli(*command.split()).stderr, command
+    partial = ["runner status", "runner status r", "webhook list", "job logs --runner r", "cluster top"]
+    for command in [*partial, "job list -q", "job count", "job overview", "rpc jobs.query {}"]:
+        failed, allowed = n1.cli(*command.split(), check=False), n1.cli(*command.split(), "--allow-partial")
+        assert (failed.returncode, "--allow-partial" in failed.stderr) == (1, True), command
+        assert "n3 cannot be reached" in failed.stderr and "warning: n3 cannot be reached" in allowed.stderr, command
+    assert n1.cli("events", check=False).returncode == 1
 
     def waiting():
         return n1.call("job.get", job_id="dependent")["waiting"]

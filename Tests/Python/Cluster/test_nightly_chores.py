@@ -103,4 +103,4 @@ def test_python_in_a_job_reaches_its_node_only_with_a_key(nodes):
     script = "from hero_supervisor import Client; print(Client().call('list_runners'))"
     run += ["--secret-env", "HERO_SECRET=read-key"]
     assert "scripts" in n1.run(*run, "--", "python3", "-B", "-c", script)
-    assert "PRIVATE KEY" not in n1.run(*run, "env")
+    assert "PRIVATE KEY" not in n1.run(*run, "--allow-partial", "env")

@@ -27,7 +27,7 @@ def submit(node, payload=DIGEST, name="password", runner="r", **fields):
 
 
 def run(node, *arguments, **options):
-    return node.call("job.result", job_id=submit(node, *arguments, **options))
+    return node.call("job.result", job_id=submit(node, *arguments, **options), allow_partial=True)
 
 
 def set_secret(node, value, *flags, status=0):
@@ -171,6 +171,9 @@ def test_removing_a_formerly_configured_runner_deletes_its_secrets(sandbox, stor
     node.config.write_text(json.dumps(json.loads(node.config.read_text()) | {"runners": []}))
     node.start()
     assert len(node.call("secret.list")) == 1
+    key, runner = node.call("key.create", name="k", scopes=["register"])["key"], {"name": "r", "queue": "r"}
+    assert "has left secrets" in node.respond("register_runner", runner, key)["error"]["message"]
     node.call("remove_runner", actor_id="r")
     assert node.call("secret.list") == []
     assert error_code(node, "remove_runner", actor_id="r") == -32002
+    assert "result" in node.respond("register_runner", runner, key)

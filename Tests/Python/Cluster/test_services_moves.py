@@ -40,6 +40,7 @@ class SeparateDisks(Cluster):
     def create(self, name, **fields):
         """Returns the probe of a service on the runner `r` that needs its directory, and a file in it."""
         probe = Probe(self.sandbox, name)
+        fields = {"failover": True} | fields
         fields |= {"payload": f"test -e works || exit 1; {probe.payload}", "directory": f"{self.srv}/{name}"}
         self.nodes[0].call("service.create", name=name, runner="r", **fields)
         return probe
@@ -149,10 +150,15 @@ def test_a_service_that_fails_elsewhere_returns_after_the_drain(cluster):
     refused = n2.cli("cluster", "drain", "n1", "--wait-services", check=False)
     assert refused.returncode == 1 and "n2: cannot start in" in refused.stderr
     assert not n2.call("node.status", node="n1")["draining"]
+    stranded = n2.cli("cluster", "drain", "n1", "--wait", check=False)
+    assert stranded.returncode == 1 and "no other node can run service picky" in stranded.stderr
+    assert "--no-wait-services" in stranded.stderr and n2.call("node.status", node="n1")["draining"]
+    n2.cli("cluster", "drain", "n1", "--undo")
+    wait_for_state(n2, "picky", nodes=["n1"])
 
     cluster.install("picky", n2, works=False)
-    assert "service picky is " in n2.cli("cluster", "drain", "n1", "--wait").stderr
-    failed = n2.cli("cluster", "drain", "n1", "--wait-services", check=False)
+    n2.cli("cluster", "drain", "n1", "--wait", "--no-wait-services")
+    failed = n2.cli("cluster", "drain", "n1", "--wait", check=False)
     assert failed.returncode == 1 and "service picky is failing" in failed.stderr and "--undo" in failed.stderr
     n2.cli("cluster", "drain", "n1", "--undo")
     wait_for_state(n2, "picky", nodes=["n1"])
@@ -175,7 +181,7 @@ def test_a_drain_waits_for_healthy_copies(cluster):
     check = {"command": "test -e up", "interval": 0.2}
     n1.call("service.create", name="slow", runner="r", count=2, check=check, payload=f"sleep 2; touch up; {IDLE}")
     wait_for_state(n1, "slow")
-    n2.cli("cluster", "drain", "n1", "--wait-services")
+    n2.cli("cluster", "drain", "n1", "--wait")
     assert n2.call("service.get", name="slow")["ready"] == 2
 
 
@@ -206,7 +212,7 @@ def test_a_rebalance_fails_if_a_service_comes_back(cluster):
     assert done.returncode == 1 and "service a is still on n1, or has returned there" in done.stderr, done.stderr
 
 
-def test_a_machine_that_takes_a_pinned_name_is_warned(sandbox):
+def test_a_machine_cannot_take_the_name_that_a_service_waits_for(sandbox):
     first, second = Machine(sandbox, "n1"), Machine(sandbox, "db1")
     token = first.init()
     first.start()
@@ -216,4 +222,7 @@ def test_a_machine_that_takes_a_pinned_name_is_warned(sandbox):
     first.run("cluster", "decommission", "db1")
     successor = Machine(sandbox, "successor")
     flags = ["--name", "db1", "--api", successor.address, "--cluster", successor.peers]
+    refused = successor.cli("cluster", "join", token, *flags, check=False)
+    assert refused.returncode == 4 and "would start there without its files" in refused.stderr
+    first.run("service", "stop", "db")
     assert "service db is pinned to the name of this node" in successor.cli("cluster", "join", token, *flags).stderr

@@ -219,7 +219,7 @@ def test_a_node_that_dies_midway_is_given_up_and_its_jobs_can_follow(sandbox, ga
     n2.launch()
     wait_for_postgres(n2)
     n2.variables["HERO_STORE_SQLITE_PATH"] = "jobs.db.before-postgres"
-    n2.cli("store", "export", "--output", "rest")
+    n2.cli("store", "export", "--allow-partial", "--output", "rest")
     n1.cli("store", "import", "rest")
     move.verify(n1, n2)
 

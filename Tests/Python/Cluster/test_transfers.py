@@ -168,7 +168,7 @@ def test_a_half_copied_log_does_not_replace_the_whole_one(sandbox, new_store):
     giver.call("job.run", job=job("copied", "r", "true"))
     assert error_code(giver, "job.run", job=job("large", "r", LARGE_LOG)) == -32008
     # A cut import leaves what an interrupted decommissioning does, here on the node that wins ties.
-    giver.cli("store", "export", "--output", "all.jsonl")
+    giver.cli("store", "export", "--allow-partial", "--output", "all.jsonl")
     text = (sandbox.path / "all.jsonl").read_text()
     (sandbox.path / "cut.jsonl").write_text(text[: text.index("\n", text.index('{"output"')) + 1])
     assert receiver.cli("store", "import", "cut.jsonl", check=False).returncode != 0

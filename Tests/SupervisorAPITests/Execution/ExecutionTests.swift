@@ -11,7 +11,7 @@ struct ExecutionTests {
     "the result is standard output when the exit status is 0",
     arguments: [
       ("shell", "echo out; echo err >&2", "out\n"), ("shell", "", ""), ("shell", "printf 'no newline'", "no newline"),
-      ("shell", "printf 'a\\000b'", "a\0b"), ("shell", "printf '\\377é'", "\u{FFFD}é"),
+      ("shell", "printf 'a\\000b'", "a\0b"), ("shell", "printf 'é'", "é"),
       ("python", "import sys\nprint(6 * 7, file=sys.stdout)", "42\n"), ("echo", "as it is\n\0é", "as it is\n\0é"),
     ])
   func success(executor: String, payload: String, output: String) async throws {
@@ -70,13 +70,23 @@ struct ExecutionTests {
     }
   }
 
-  @Test("output over max_output_bytes is cut, and the result says so")
+  @Test("output over max_output_bytes is cut, which is an error unless it is allowed")
   func cutOutput() async throws {
     var options = TestNode.Options()
     options.maxOutputBytes = 1000
     try await TestNode.run(options) { node async throws in
-      let result = try await node.run(job("j", "head -c 3000000 /dev/zero | tr '\\0' x; echo done >&2"))
-      let text = try #require(result["success"]?.stringValue)
+      let long = job("j", "head -c 3000000 /dev/zero | tr '\\0' x; echo done >&2")
+      let error = try await failure { try await node.run(long) }
+      #expect(error.code == -32008 && error.data["cause"] == "output_truncated" && error.data["status"] == "completed")
+      #expect(error.data["dropped_bytes"] == 2_999_000)
+      #expect(try await node.error("job.result", ["j"]).data == error.data)
+      #expect(try await node.status("j") == "completed")
+      let text = try #require(error.data["output"]?.stringValue)
+      let allowed: JSON = ["secret": .string(Key.user), "job": long, "allow_partial": true]
+      #expect(try await node.call("job.run", allowed) == ["success": .string(text)])
+      #expect(try await node.call("job.result", ["job_id": "j", "allow_partial": true]) == ["success": .string(text)])
+      let marker = "***\n[output cut: 5 bytes beyond max_output_bytes (9) were dropped]\n"
+      #expect(try await node.run(job("quote", marker, executor: "echo")) == ["success": .string(marker)])
       #expect(text.hasPrefix(String(repeating: "x", count: 1000) + "\n["))
       #expect(text.contains("2999000 bytes") && text.contains("max_output_bytes (1000)"))
       let logs = try await node.call("job.logs", ["job_id": "j"])
@@ -85,6 +95,18 @@ struct ExecutionTests {
       #expect(rest["data"] == "" && rest["eof"] == true && rest["offset"] == 3_000_000)
       let exact = try await node.run(job("exact", "head -c 1000 /dev/zero | tr '\\0' x"))
       #expect(exact == ["success": .string(String(repeating: "x", count: 1000))])
+    }
+  }
+
+  @Test func `output that is not UTF-8 is an error, and a replacement character of the job's own is none`() async throws
+  {
+    try await TestNode.run { node async throws in
+      let error = try await failure { try await node.run(job("j", #"printf 'a\377é'"#)) }
+      #expect(error.code == -32008 && error.data["cause"] == "output_not_text")
+      let allowed = try await node.call("job.result", ["job_id": "j", "allow_partial": true])
+      #expect(allowed == ["success": "a\u{FFFD}é"])
+      #expect(try await node.run(job("own", #"printf 'a\357\277\275é'"#)) == allowed)
+      #expect(try await node.run(job("echo", "a\u{FFFD}é", executor: "echo")) == allowed)
     }
   }
 

@@ -18,6 +18,15 @@ import Testing
     }
   }
 
+  @Test func `the error of a truncated result omits output that exceeds the response limit`() async throws {
+    var options = TestNode.Options()
+    (options.maxOutputBytes, options.maxResponseBytes) = (100_000, 50_000)
+    try await TestNode.run(options) { node async throws in
+      let error = try await failure { try await node.run(job("j", "seq 50000")) }
+      #expect(error.data["cause"] == "output_truncated" && error.data["output"] == Optional.none)
+    }
+  }
+
   @Test func `a query without a view has full jobs if the whole page fits, and else summaries`() async throws {
     var options = TestNode.Options()
     options.maxResponseBytes = 1_000_000

@@ -70,7 +70,7 @@ extension TestNode {
 extension SupervisorClient.Limits {
   /// A debug build on a busy machine may work on a call with thousands of jobs for longer than a client waits.
   static var patient: Self {
-    var limits = Self()
+    var limits = withoutPatience
     limits.idleTimeout = .seconds(120)
     return limits
   }

@@ -36,7 +36,7 @@ class Secrets(Feature):
     def check(self):
         assert [secret["name"] for secret in self.call("secret.list", runner=self.runner)] == ["kept"]
         self.submit("use", payload="echo $S ${#S}", secret_env={"S": "kept"})
-        assert self.call("job.result", job_id=self.id("use")) == {"success": "*** 5000\n"}
+        assert self.call("job.result", job_id=self.id("use"), allow_partial=True) == {"success": "*** 5000\n"}
 
 
 class StoredWebhooks(Feature):
