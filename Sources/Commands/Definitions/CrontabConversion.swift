@@ -13,7 +13,7 @@ struct CrontabConversion {
   private let user: String
   private let zone: String
   private let executor: String?
-  private let waitFor: WaitFor?
+  private let waitFor: WaitFor
   /// `nil` if nothing says whether lines have one. They are then read without.
   private let hasUserColumn: Bool?
   private var variables: JSONObject
@@ -25,7 +25,7 @@ struct CrontabConversion {
   private(set) var warnings: [String] = []
 
   init(
-    name: String, user: String, home: String?, zone: String, node: String?, executor: String?, waitFor: WaitFor?,
+    name: String, user: String, home: String?, zone: String, node: String?, executor: String?, waitFor: WaitFor,
     hasUserColumn: Bool?
   ) {
     (self.executor, self.waitFor) = (executor, waitFor)
@@ -107,11 +107,12 @@ struct CrontabConversion {
 
   private mutating func addSchedule(_ fields: [String], _ command: Substring) throws(Unconvertible) {
     let ownZone = variables["CRON_TZ"]?.stringValue ?? ""
-    let script = try CrontabLine.script(
-      command, shell: variables["SHELL"]?.stringValue ?? "/bin/sh", waitsForAll: waitFor == .all)
+    let script = CrontabLine.script(command, shell: variables["SHELL"]?.stringValue ?? "/bin/sh")
     var job: JSONObject = ["runner": .string(name), "payload": .string(script), "env_vars": .object(variables)]
     job["executor"] = executor.map { .string($0) }
-    job["wait_for"] = waitFor.map { .string($0.rawValue) }
+    // Cron runs a line under plain /bin/sh.
+    job["strict"] = false
+    job["wait_for"] = .string(waitFor.rawValue)
     let schedule: JSON = [
       "name": .string(newName(for: command)), "cron": .string(try CrontabLine.expression(fields).text),
       "time_zone": .string(ownZone.isEmpty ? zone : ownZone), "overlap": "allow", "catch_up": "none",
@@ -142,11 +143,13 @@ struct CrontabConversion {
     return candidate
   }
 
-  private static func lines(_ object: JSON) -> [String] {
+  private static func lines(_ object: JSON, isData: Bool = false) -> [String] {
     (object.objectValue?.members ?? []).flatMap { key, value -> [String] in
-      if let text = value.stringValue { return ["\(YAMLWriter.scalar(key)): \(YAMLWriter.scalar(text))"] }
-      return ["\(key):"] + lines(value).map { "  " + $0 }
+      if let text = value.stringValue {
+        return ["\(YAMLWriter.scalar(key)): \(YAMLWriter.tag(for: text, isData: isData))\(YAMLWriter.scalar(text))"]
+      }
+      if value.boolValue != nil { return ["\(key): \(value.text)"] }
+      return ["\(key):"] + lines(value, isData: UnevaluatedText.dataKeys.contains(key)).map { "  " + $0 }
     }
   }
-
 }

@@ -56,50 +56,33 @@ enum CrontabLine {
     return expression
   }
 
-  /// Returns a script that runs a command in the home directory. An unescaped `%` begins a line of standard input.
-  /// - Parameter waitsForAll: whether the job has `wait_for: all`, so that the script need not wait.
-  static func script(_ command: Substring, shell: String, waitsForAll: Bool) throws(Unconvertible) -> String {
-    var parts = [""]
-    var isEscaped = false
-    for character in command {
-      if character == "%", !isEscaped {
-        parts.append("")
-      } else {
-        if character == "%" { parts[parts.count - 1].removeLast() }
-        parts[parts.count - 1].append(character)
-      }
-      isEscaped = character == "\\" && !isEscaped
+  /// Returns a script that runs a command in the home directory. An unescaped `%` begins its standard input.
+  static func script(_ command: Substring, shell: String) -> String {
+    var (line, rest) = (String.UnicodeScalarView(), command.unicodeScalars[...])
+    // Debian's cron removes the backslash of `\%` and of `\\`, and keeps any other.
+    while let scalar = rest.popFirst(), scalar != "%" {
+      let escaped = scalar == "\\" ? rest.popFirst() : nil
+      if escaped != "%", escaped != "\\" { line.append(scalar) }
+      if let escaped { line.append(escaped) }
     }
-    let start = "cd || exit; "
-    var line = parts.removeFirst()
-    if !waitsForAll { line = try awaitingBackground(line, shell: shell) }
-    if parts.last == "" { parts.removeLast() }
-    if parts.isEmpty, shell == "/bin/sh" { return start + line }
-    let input = parts.isEmpty ? "exec" : "printf '%s\\n' \(parts.map(shellWord).joined(separator: " ")) |"
-    return "\(start)\(input) \(shellWord(shell)) -c \(shellWord(line))"
+    let (start, lines) = ("cd || exit; ", inputLines(rest))
+    if lines.isEmpty, shell == "/bin/sh" { return start + String(line) }
+    let input = lines.isEmpty ? "exec" : "printf '%s\\n' \(lines.map(shellWord).joined(separator: " ")) |"
+    return "\(start)\(input) \(shellWord(shell)) -c \(shellWord(String(line)))"
   }
 
-  /// Cron lets background processes run on, but a job kills them when its shell exits. For dash, `command &>FILE` starts
-  /// one too. The trap that waits for them does not reach into another shell, and does not survive `exec`.
-  private static func awaitingBackground(_ line: String, shell: String) throws(Unconvertible) -> String {
-    let rest = ["&&", ">&", "<&", "|&"].reduce(line) { $0.replacing($1, with: " ") }
-    guard rest.contains("&") else { return line }
-    let refusal = Unconvertible(
-      reason: "a job kills the background processes that it leaves; remove the &, or pass --wait-for all")
-    if rest.contains(/(?:(?:sh|su|runuser|flock) .*-\w*c|eval) +['"].*& *['"]/) { throw refusal }
-    let quotation = /\\.|'[^']*'|"(?:\\.|[^"\\])*"/
-    let nested = /(?:^|[ \/;(|])(?:(?:a|ba|da|k|z)?sh|su|runuser|flock) [^'"]*-\w*c +('[^']*'|"(?:\\.|[^"\\])*")/
-    for match in rest.matches(of: nested) {
-      var inner = match.1.dropFirst().dropLast().replacing("\\\"", with: "\"").replacing(quotation, with: "x")
-      if match.0.contains(/(?:ba|z)sh\s/) { inner.replace("&>", with: ">") }
-      if inner.contains(/&(?!.*\bwait\b)/) { throw refusal }
+  /// In the input, a backslash is removed only before `%`, even if it follows another.
+  private static func inputLines(_ text: Substring.UnicodeScalarView) -> [String] {
+    var lines = [String.UnicodeScalarView()]
+    for scalar in text {
+      if scalar == "%", lines[lines.count - 1].last != "\\" {
+        lines.append(String.UnicodeScalarView())
+        continue
+      }
+      if scalar == "%" { lines[lines.count - 1].removeLast() }
+      lines[lines.count - 1].append(scalar)
     }
-    let unquoted = rest.replacing(quotation, with: "x")
-    guard unquoted.contains("&") else { return line }
-    let isBourne = ["sh", "ash", "dash", "bash", "ksh", "zsh"].contains(shell.split(separator: "/").last ?? "")
-    guard isBourne, !unquoted.contains(/&(?!>|.*\bwait\b)(?:[^(]*\)|(?:.*;)? *(?:exec|disown)\b)/) else {
-      throw refusal
-    }
-    return "trap wait EXIT; " + line
+    if lines.last?.isEmpty == true { lines.removeLast() }
+    return lines.map { String($0) }
   }
 }

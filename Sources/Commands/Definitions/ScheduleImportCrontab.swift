@@ -26,7 +26,7 @@ struct ScheduleImportCrontab: ParsableCommand {
   @Option(help: "The jobs' executor, such as a shell that runs as the user. (default: shell)") var executor: String?
   @Option(
     help: ArgumentHelp(
-      "With all, a run lasts until its background processes have ended. With main, they are killed without a warning.",
+      "With all, a run lasts until its background processes have ended. With main, they are killed. (default: all)",
       valueName: "all|main"))
   var waitFor: String?
   @Flag(inversion: .prefixedNo, help: "Whether lines have a user column. (default: in /etc/crontab and cron.d)")
@@ -48,18 +48,13 @@ struct ScheduleImportCrontab: ParsableCommand {
     let home = getpwnam(user)?.pointee.pw_dir.map { String(cString: $0) }
     var conversion = CrontabConversion(
       name: name, user: user, home: home, zone: try zone(), node: node, executor: executor,
-      waitFor: waitFor.flatMap { WaitFor(rawValue: $0) }, hasUserColumn: try hasUserColumn(lines.map(\.text)))
+      waitFor: waitFor.flatMap { WaitFor(rawValue: $0) } ?? .all, hasUserColumn: try hasUserColumn(lines.map(\.text)))
     for line in lines { conversion.add(line.text, number: line.number) }
     StandardStreams.out(Array((conversion.output.joined(separator: "\n") + "\n").utf8))
     if home == nil {
       StandardStreams.error("warning: this machine has no user \(quoted(user)); check the jobs' HOME\n")
     }
     for warning in conversion.warnings { StandardStreams.error("warning: \(input.name): \(warning)\n") }
-    if waitFor == nil {
-      StandardStreams.error(
-        "note: unlike cron, a job kills the processes that its command leaves in the background; "
-          + "to wait for them, pass --wait-for all\n")
-    }
     for problem in conversion.problems { StandardStreams.error("\(input.name): \(problem)\n") }
     guard conversion.problems.isEmpty else {
       throw CommandFailure.failed("could not convert \(counted(conversion.problems.count, "line"))")

@@ -22,7 +22,7 @@ def test_a_crontab_warns_that_its_user_is_not_kept():
     assert all('may not be "nobody"' in text and "--executor" in text for text in (done.stdout, done.stderr))
     done = convert(*arguments, "--executor", "as-nobody")
     assert "executor: as-nobody" in done.stdout
-    assert [line.partition(",")[0] for line in done.stderr.splitlines()] == ["note: unlike cron"]
+    assert done.stderr == ""
 
 
 def test_values_that_yaml_would_misread_are_quoted():
