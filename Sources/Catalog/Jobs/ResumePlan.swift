@@ -47,6 +47,8 @@ package struct ResumePlan: Sendable {
   package private(set) var missing: [JobID] = []
   /// Those of `submitted` that have completed and may be up to date, except reports, which are meant to be repeated.
   package private(set) var doubtful: [JobID] = []
+  /// Those of `submitted` that have completed, and would be kept if their dependencies had not changed.
+  package private(set) var reordered: [JobID] = []
   /// The completed jobs among `submitted` and `removed`.
   package private(set) var discarded: [(id: JobID, reason: Reason)] = []
   /// The `always` steps that have run, and may have undone a kept step which others need.
@@ -75,6 +77,10 @@ package struct ResumePlan: Sendable {
           reason = .requested
         } else if !changes.isEmpty {
           reason = .changed(fields: changes)
+          let former = old.job.options?.after ?? []
+          if changes == ["after"], old.status == .completed, repeated.isDisjoint(with: former) {
+            reordered.append(job.id)
+          }
         } else if let repeatedDependency {
           reason = .follows(repeatedDependency)
         } else if let newer = verdicts.first(where: { $0.isNewer == true }) {
@@ -101,10 +107,10 @@ package struct ResumePlan: Sendable {
       ($0.job.id, false, $0.job.options?.after ?? [])
     }
     deletions = JobOrder.dependentsFirst.stages(of: outdated).filter { !$0.isEmpty }
-    if wanted.contains(where: {
-      repeated.contains($0.id) && !$0.rules.always && !staying.isDisjoint(with: $0.options?.after ?? [])
-    }) {
-      cleanUps = stored.filter { $0.job.rules.always && $0.status == .completed }.map(\.job.id)
+    let needed = Set(wanted.filter { repeated.contains($0.id) && !$0.rules.always }.flatMap { $0.options?.after ?? [] })
+    if !staying.isDisjoint(with: needed) {
+      // One that has failed may have done part of its work.
+      cleanUps = stored.filter { $0.job.rules.always && $0.status.isFinal }.map(\.job.id)
     }
     discarded += removed.filter { byID[$0]?.status == .completed }.map { (id: $0, reason: Reason.removed) }
   }

@@ -12,18 +12,13 @@ package struct StepSequence {
     self.policy = policy
   }
 
-  /// What a list means without `sequential: true`: a chain, unless any step has dependencies of its own.
-  package var listed: JSONObject {
-    let isChain = steps.allSatisfy { $0.fields["after"] == nil && $0.fields["input_from"] == nil }
-    var previous: [String] = []
-    return adding { name, fields in
-      guard isChain, !Self.isAlways(fields) else { return [] }
-      defer { previous = [name] }
-      return previous
-    }
-  }
+  /// Whether any step has `after` or `input_from`, even an empty one.
+  package var hasDependencies: Bool { steps.contains { $0.fields["after"] != nil || $0.fields["input_from"] != nil } }
 
-  /// What `sequential: true` means. A step starts once all earlier ones have ended, and unless it runs after failures,
+  /// The number of steps without `always`.
+  package var ordinaryCount: Int { steps.count { !Self.isAlways($0.fields) } }
+
+  /// The steps in their order. A step starts once all earlier ones have ended, and unless it runs after failures,
   /// only if they have all completed. `always` steps follow the others.
   ///
   /// A step that runs after failures hides them from the next one. Any other fails as soon as one dependency does,
@@ -58,9 +53,10 @@ package struct StepSequence {
     steps[..<(steps.lastIndex { !Self.isAlways($0.fields) } ?? 0)].filter { Self.isAlways($0.fields) }.map(\.name)
   }
 
-  /// The steps that, as `listed`, can start while an earlier one runs, or after one has failed that should stop them.
+  /// The steps that, by their dependencies alone, could start while an earlier one runs, or after one has failed that
+  /// should stop them.
   package var unordered: [String] {
-    guard let graph = try? JobGraph.steps(.object(listed)) else { return [] }
+    guard let graph = try? JobGraph.steps(.object(adding { _, _ in [] })) else { return [] }
     let ranks = Dictionary(ranked.enumerated().map { ($1.name, $0) }) { first, _ in first }
     var known: [Int: Guarantees] = [:]
     for step in graph {

@@ -27,7 +27,7 @@ enum ForeignFormats {
   private static let pipeline = [
     "write each job as one step with one script, for `hero-supervisor run --pipeline FILE`:", "  steps:",
     "    build: {command: make, env: {MODE: live}, timeout: 10m, retries: 2}",
-    "    test: {command: make test-$HERO_ITEM, array: [unit, api], after: build}",
+    "    test: {command: make test-$HERO_ITEM, array: [unit, api]}",
     "    clean: {command: make clean, always: true}",
   ]
   private static let scheduledPipeline = [

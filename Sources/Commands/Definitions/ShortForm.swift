@@ -21,6 +21,9 @@ enum ShortForm {
       let members = steps.members.map {
         ($0.key, JSON.object(spelled($0.value.objectValue ?? [:], .step, isVerbatim: true)))
       }
+      // A node stores a graph, to which the order of the file must add nothing.
+      fields["steps"] = Optional.none
+      if members.count > 1 { fields["sequential"] = false }
       fields["steps"] = .object(JSONObject(members: members))
     }
     guard let job = fields["job"]?.objectValue.map({ spelled($0, .templateJob, isVerbatim: true) }) else {

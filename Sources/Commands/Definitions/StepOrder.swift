@@ -2,11 +2,11 @@ import JSONRPC
 import Supervisor
 import Terminal
 
-/// Turns `sequential`, and the order of a list, into the dependencies of steps, so a node sees only ordinary steps.
+/// Turns the written order of steps into dependencies, so a node sees only a graph.
 enum StepOrder {
-  /// Returns a pipeline or template without `sequential`, and warns if a list will not run as it is written.
+  /// Returns a pipeline or template without `sequential`.
   /// - Parameters:
-  ///   - subject: how a warning begins, after the file's name.
+  ///   - subject: how a note begins, after the file's name.
   ///   - policy: `--on-failure`.
   static func resolve(
     _ definition: JSONObject, at path: String, subject: String = "", onFailure policy: String? = nil,
@@ -22,29 +22,50 @@ enum StepOrder {
       return resolved
     }
     let sequence = StepSequence(steps, onFailure: policy.map(JSON.string))
-    if given == .bool(true) {
-      let conflicts = sequence.forwardDependencies
-      for (step, later) in conflicts {
-        report.add("\(field).\(step)", ": depends on \(quoted(later)), which sequential runs later; move one of them")
+    guard given != .bool(false) else {
+      // Such a list was a chain until version 0.6.0, so it must not begin to run in parallel unnoticed.
+      if report.isList(field), sequence.ordinaryCount > 1, !sequence.hasDependencies {
+        report.add(
+          key,
+          ": false would start all steps of this list together, since none has after or input_from; remove it to run "
+            + "them in order, or give one step \"after: []\" to start them together")
       }
-      if conflicts.isEmpty { resolved["steps"] = .object(sequence.sequential) }
-    } else if report.isList(field) {
-      resolved["steps"] = .object(sequence.listed)
-      if given == nil, let text = warning(about: sequence) {
-        StandardStreams.warn(["\(report.name): \(subject)steps: \(text)"])
+      return resolved
+    }
+    let conflicts = sequence.forwardDependencies
+    for (step, later) in conflicts {
+      report.add(
+        "\(field).\(step)",
+        ": depends on \(quoted(later)), which is written below it and so runs later; move one of them, or write "
+          + "sequential: false, so that only dependencies count")
+    }
+    guard conflicts.isEmpty else { return resolved }
+    let ordered = JSON.object(sequence.sequential)
+    do throws(InvalidDefinition) { _ = try JobGraph.steps(ordered) } catch {
+      // The catalog reports the steps that are invalid in any order.
+      if (try? JobGraph.steps(.object(steps))) != nil {
+        report.add(
+          FileTranslator.join(path, error.path),
+          ": in the written order, \(error.message); with sequential: false, only dependencies count")
       }
+      return resolved
+    }
+    resolved["steps"] = ordered
+    if given == nil, let text = note(about: sequence) {
+      StandardStreams.error("note: \("\(report.name): \(subject)steps: \(text)".printable())\n")
     }
     return resolved
   }
 
-  private static func warning(about sequence: StepSequence) -> String? {
+  /// The author of dependencies may have meant the other steps to run in parallel.
+  private static func note(about sequence: StepSequence) -> String? {
     let effects = [
-      (sequence.unordered, "can start before an earlier step has ended, or although one has failed"),
+      (sequence.hasDependencies ? sequence.unordered : [], "will wait for all steps above"),
       (sequence.postponed, "will run last, because of always"),
     ].filter { !$0.0.isEmpty }
     if effects.isEmpty { return nil }
-    return "the list does not run as written: " + effects.map { "\(names($0)) \($1)" }.joined(separator: "; ")
-      + "; add sequential: true to run the steps in order, or sequential: false to keep this"
+    return effects.map { "\(names($0)) \($1)" }.joined(separator: "; ")
+      + "; write sequential: true to confirm this, or sequential: false so that only dependencies count"
   }
 
   static func names(_ steps: [String]) -> String { listing(steps.map { quoted($0) }, atMost: 20) }

@@ -18,40 +18,49 @@ struct ResumeReport {
     }
     return lists.map { "\($0.0): \(run.names($0.1))\n" }.joined()
       + reasons.map { "discard: \(run.names(steps[$0] ?? [])) (completed, but \(describe($0)))\n" }.joined()
-      + cleanUpNote
   }
 
-  private var cleanUpNote: String {
-    if plan.cleanUps.isEmpty { return "" }
-    return "note: \(run.names(plan.cleanUps)) has run; if that undid a kept step, repeat the step with --from\n"
-  }
-
-  /// The steps that may be repeated needlessly. Even a script must confirm them.
-  var doubts: [String] {
+  /// Why resuming may repeat steps needlessly, or give a wrong result. Even a script must confirm these.
+  var doubts: [(text: String, remedy: String)] {
     let fates = [
-      (plan.missing, "\(knowsRoster ? "" : "are new, or ")were deleted and may have completed before"),
-      (plan.doubtful, "have completed, but perhaps before the retry of a dependency"),
+      (plan.missing, "\(knowsRoster ? "" : "are new, or ")were deleted and may have completed before", ""),
+      (plan.doubtful, "have completed, but perhaps before the retry of a dependency", ""),
+      (
+        plan.reordered, "have completed, and only what they wait for has changed",
+        "; if the run began without the written order, sequential: false in the file keeps them"
+      ),
     ]
-    return fates.filter { !$0.0.isEmpty }.map { "these steps of \(quoted(run.prefix)) \($0.1): \(run.names($0.0))" }
+    let repeats = fates.filter { !$0.0.isEmpty }.map {
+      ("these steps of \(quoted(run.prefix)) \($0.1): \(run.names($0.0))", "pass --yes to run them\($0.2)")
+    }
+    guard !plan.cleanUps.isEmpty else { return repeats }
+    return repeats + [
+      (
+        "\(run.names(plan.cleanUps)) has run since, and may have undone a kept step: \(run.names(plan.kept))",
+        "repeat such a step with --from STEP, or pass --yes if its work still stands"
+      )
+    ]
   }
 
   /// What to ask on a terminal; `nil` if no result is at stake.
   var question: String? {
-    let lines = doubts.map { "\($0)\n" }.joined()
-    if plan.discarded.isEmpty { return lines.isEmpty ? nil : "\(lines)run them?" }
-    return "\(lines)discard \(counted(plan.discarded.count, "completed step")) and resume?"
+    let lines = doubts.map { "\($0.text)\n" }.joined()
+    if !plan.discarded.isEmpty {
+      return "\(lines)discard \(counted(plan.discarded.count, "completed step")) and resume?"
+    }
+    return lines.isEmpty ? nil : lines + (plan.cleanUps.isEmpty ? "run them?" : "resume anyway?")
   }
 
   /// Prints the result of `--dry-run`.
   func print(asJSON: Bool) {
-    guard asJSON else { return StandardStreams.out(text + doubts.map { "note: \($0)\n" }.joined()) }
+    guard asJSON else { return StandardStreams.out(text + doubts.map { "note: \($0.text)\n" }.joined()) }
     func list(_ ids: [JobID]) -> JSON { JSON(strings: ids.map(\.rawValue)) }
     let discarded: [JSON] = plan.discarded.map {
       ["id": .string($0.id.rawValue), "reason": .string(describe($0.reason))]
     }
     StandardStreams.out(json: [
       "keep": list(plan.kept), "run": list(plan.submitted), "delete": list(plan.removed), "discard": .array(discarded),
-      "unconfirmed": list(plan.missing + plan.doubtful),
+      "unconfirmed": list(plan.missing + plan.doubtful + plan.reordered), "clean_ups": list(plan.cleanUps),
     ])
   }
 

@@ -49,8 +49,9 @@ struct Resumption: Sendable {
     let report = ResumeReport(plan: plan, run: run, knowsRoster: roster != nil)
     if !choices.isDryRun { StandardStreams.error(report.text) }
     let needsConsent = !choices.isConfirmed && !choices.isDryRun
-    if needsConsent, !Question.canBeAsked, let doubt = report.doubts.first {
-      throw .usage(doubt, hints: ["pass --yes to run them"])
+    if needsConsent, !Question.canBeAsked, let first = report.doubts.first {
+      // --yes answers them all, so all are named.
+      throw .usage(first.text, hints: [first.remedy] + report.doubts.dropFirst().map { "\($0.text); \($0.remedy)" })
     }
     try await admit(JSON(strings: plan.deletions.joined().map(\.rawValue)))
     if choices.isDryRun {

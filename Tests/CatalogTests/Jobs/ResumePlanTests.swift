@@ -49,6 +49,14 @@ struct ResumePlanTests {
     }
   }
 
+  @Test func `a step whose only change is its dependencies needs consent, unless it would run anyway`() {
+    let old = [job("a"), job("b"), job("c", after: ["b"]), job("d")]
+    let wanted = [old[0], job("b", after: ["a"]), job("c", after: ["a", "b"]), job("d", after: ["a"], payload: "new")]
+    let plan = ResumePlan(wanted: wanted, stored: old.map { .init($0, .completed) })
+    #expect(names(plan.submitted) == ["b", "c", "d"])
+    #expect(names(plan.reordered) == ["b"])
+  }
+
   @Test func `an absent step needs consent unless it is new or would run anyway`() {
     let jobs = [job("a"), job("b", after: ["a"]), job("c")]
     let stored = [ResumePlan.Stored(jobs[0], .failed)]

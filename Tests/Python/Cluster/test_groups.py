@@ -109,6 +109,7 @@ def test_a_pipeline_passes_files_results_and_secrets(node):
     (folder / "data").write_text("data\n")
     (folder / "first.sh").write_text('cat data - >out; echo "$@" $timeout $FLAG ${#TOKEN}')
     (folder / "steps.yaml").write_text("""
+sequential: false
 steps:
   last: {after: timeout, payload: echo $HERO_STEP}
   timeout: {input_from: {in: first}, payload: cat in/stdout in/artifacts/out, timeout: 5m}

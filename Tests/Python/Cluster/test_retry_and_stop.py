@@ -140,7 +140,7 @@ def command_line(s, verb, selection, force):
     flags = {"caller_id": "--caller", "context_id": "--context", "status": "--status"}
     words = [selection.group.name] if selection.by == "group" else selection.params.get("ids")
     words = words or [*(f"{flags[name]}={value}" for name, value in selection.params["filter"].items()), "--all"]
-    command = ["job", verb, *words, *["--force"] * force]
+    command = ["job", verb, *words, *["--force"] * force, *["--yes"] * (verb == "retry")]
     preview = s.node.cli(*command, "--dry-run", "--json")
     done = s.node.cli(*command)
     assert notes_in(done.stderr) == notes_in(preview.stderr)

@@ -138,6 +138,11 @@ def test_resuming_from_the_set_up_after_a_tear_down(shared, kind):
     assert s.node.cli(*command("false"), check=False).returncode == 1
     fixed = [*command(f"test -d {mount}"), "--resume"]
     assert "note: down has run" in s.node.cli(*fixed, "--dry-run").stdout
+    refused = s.node.cli(*fixed, check=False)
+    assert refused.returncode == 2 and "--from STEP" in refused.stderr and "--yes" in refused.stderr
+    assert s.get(f"{run}.down")["status"] == "completed"
+    # Without its directory, the step fails.
+    assert s.node.cli(*fixed, "--yes", check=False).returncode == 1
     assert "has run" not in s.node.cli(*fixed, "--from", "up").stderr
     assert not mount.exists()
 
@@ -146,7 +151,8 @@ def test_the_python_client(shared):
     s = shared
     with Client(f"http://{s.node.address}", key=KEY) as client:
         client.run(Job(id="py", runner="here", payload="false; true", strict=True, allow_failure=True))
-        assert client.get("py").allowed_failure == "exit status 1"
+        reason = "exit status 1: line 1: `false` failed with status 1; if that is expected, add `|| true`"
+        assert client.get("py").allowed_failure == reason
         steps = {"a": {"payload": "true"}, "z": {"payload": "true", "always": True}}
         client.set_template("py", runner="here", strict=True, steps=steps)
         run = client.run_template("py", priority=7, after=["py"], run_at="2100-01-01T00:00:00Z")

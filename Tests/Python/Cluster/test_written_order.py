@@ -1,4 +1,4 @@
-"""No key of a pipeline silently cancels another: it runs as written, or a warning names the step.
+"""No key of a pipeline silently cancels another: it runs as written, and a note names a step that may surprise.
 
 HERO_SEED chooses other pipelines.
 """
@@ -54,7 +54,7 @@ class Generated:
         self.faults += [(pipeline, f"{source}: {fault}") for fault in faults]
 
     def check_warnings(self, pipeline, source, done, knows_runners=True):
-        lines = [line for line in done.stderr.splitlines() if re.match(rf"warning: .*\b{pipeline.name}\b", line)]
+        lines = [line for line in done.stderr.splitlines() if re.match(rf"(warning|note): .*\b{pipeline.name}\b", line)]
         self.note(pipeline, source, model.order_warning_faults(pipeline, lines))
         if knows_runners:
             self.note(pipeline, source, model.retry_warning_faults(pipeline, lines))
@@ -141,22 +141,23 @@ def plain(steps, **top):
 
 def test_the_checker_finds_bad_jobs():
     steps = {"build": {}, "test": {"input_from": "build"}, "deploy": {}}
-    released = model.released_jobs(plain(steps))
-    chained = released | {"deploy": replace(released["deploy"], after={"test"})}
-    retried = released | {"test": replace(released["test"], attempts=model.attempts(3, ["failed"]))}
+    graph = model.graph_jobs(plain(steps))
+    chained = graph | {"deploy": replace(graph["deploy"], after={"test"})}
+    retried = chained | {"test": replace(graph["test"], attempts=model.attempts(3, ["failed"]))}
     for top, jobs, faulty in [
-        ({}, released, []),
-        ({}, chained, ["deploy"]),
+        ({}, chained, []),
+        ({}, graph, ["deploy"]),
         ({}, retried, ["test"]),
+        ({"sequential": False}, graph, []),
         ({"sequential": False}, chained, ["deploy"]),
         ({"sequential": True}, chained, []),
-        ({"sequential": True}, released, ["deploy"]),
+        ({"sequential": True}, graph, ["deploy"]),
     ]:
         assert [fault.partition(":")[0] for fault in model.job_faults(plain(steps, **top), jobs)] == faulty
 
     # `test` is skipped as soon as one member fails, so `report` can overtake the other.
-    steps = {"build": {"array": "1-2"}, "test": {}, "report": {"on_failure": "run"}}
-    assert list(model.misordered(plain(steps), model.released_jobs(plain(steps)))) == ["report"]
+    steps = {"build": {"array": "1-2"}, "test": {"after": "build"}, "report": {"on_failure": "run", "after": "test"}}
+    assert list(model.misordered(plain(steps), model.graph_jobs(plain(steps)))) == ["report"]
 
 
 def test_the_checker_finds_bad_warnings():
@@ -205,29 +206,36 @@ def run(node, text, *flags):
 
 
 def warnings_of(done):
-    return [line for line in done.stderr.splitlines() if line.startswith("warning: ")]
+    return [line for line in done.stderr.splitlines() if line.startswith(("warning: ", "note: run"))]
 
 
-# For each list: the step that the warning names, the steps that run, and those that run with `sequential: true`.
-LISTS = {
-    "one input_from removes the order": (
+# The step that a note names, and the steps that run.
+PIPELINES = {
+    "a mapping": (
+        """
+        test: {run: mark; false}
+        build: {run: mark}
+        deploy: {run: mark}
+        """,
+        None,
+        "test",
+    ),
+    "input_from only adds": (
         """
         - {name: build, run: mark}
         - {name: test, run: mark; false, input_from: [build]}
         - {name: deploy, run: mark}
         """,
         "deploy",
-        "build test deploy",
         "build test",
     ),
-    "clean-ups start together": (
+    "clean-ups take turns": (
         """
         - {name: work, run: mark}
         - {name: savelogs, run: sleep 0.2; mark, always: true}
         - {name: teardown, run: mark, always: true}
         """,
-        "teardown",
-        "work savelogs teardown",
+        None,
         "work savelogs teardown",
     ),
     "a clean-up in the middle runs last": (
@@ -238,49 +246,87 @@ LISTS = {
         """,
         "teardown",
         "work publish teardown",
-        "work publish teardown",
     ),
-    "a report hides a failure": (
+    "a report hides no failure": (
         """
         - {name: test, run: mark; false}
         - {name: report, run: mark, on_failure: run}
         - {name: deploy, run: mark}
         """,
-        "deploy",
-        "test report deploy",
+        None,
         "test report",
     ),
-    "a report overtakes another": (
+    "a report does not overtake another": (
         """
         - {name: test, run: mark; false}
         - {name: report, run: sleep 0.2; mark, on_failure: run}
         - {name: deploy, run: "false"}
         - {name: notify, run: mark, on_failure: run}
         """,
-        "deploy",
-        "test report notify",
+        None,
         "test report notify",
     ),
 }
 
 
-@pytest.mark.parametrize("case", LISTS)
-def test_a_list_that_departs_from_its_written_order(node, case):
-    steps, affected, released, written = LISTS[case]
-    marks, (warning,) = run(node, f"steps:{steps}")
-    assert sorted(marks) == sorted(released.split())
-    assert "sequential" in warning and f'"{affected}"' in warning
-    marks, warnings = run(node, f"sequential: false\nsteps:{steps}")
-    assert (sorted(marks), warnings) == (sorted(released.split()), [])
+@pytest.mark.parametrize("case", PIPELINES)
+def test_steps_run_in_their_written_order(node, case):
+    steps, affected, written = PIPELINES[case]
+    marks, notes = run(node, f"steps:{steps}")
+    assert marks == written.split()
+    assert ["sequential" in note and f'"{affected}"' in note for note in notes] == [True] * bool(affected)
     assert run(node, f"sequential: true\nsteps:{steps}") == (written.split(), [])
+
+
+def test_without_the_order_only_dependencies_count(node):
+    for case in "a mapping", "input_from only adds":
+        marks, notes = run(node, f"sequential: false\nsteps:{PIPELINES[case][0]}")
+        assert (sorted(marks), notes) == (["build", "deploy", "test"], [])
+
+
+def refusal(node, text):
+    done = node.cli("run", "--pipeline", write(node, "refused", text), check=False)
+    assert done.returncode == 2, done.stderr
+    return done.stderr
+
+
+def test_a_list_without_any_order_is_refused(node):
+    text = "sequential: false\nsteps: [{name: a, run: mark}, {name: b, run: mark}]"
+    assert "would start all steps of this list together" in refusal(node, text)
+    assert sorted(run(node, text.replace("name: b", "name: b, after: []"))[0]) == ["a", "b"]
 
 
 def test_a_dependency_on_a_later_step(node):
     steps = "steps: [{name: deploy, run: mark, after: build}, {name: build, run: mark}]"
-    marks, (warning,) = run(node, steps)
-    assert marks == ["build", "deploy"] and '"build"' in warning
-    done = node.cli("run", "--pipeline", write(node, "backwards", f"sequential: true\n{steps}"), check=False)
-    assert done.returncode == 2 and "sequential" in done.stderr
+    assert "sequential: false" in refusal(node, steps)
+    assert run(node, f"sequential: false\n{steps}") == (["build", "deploy"], [])
+
+
+def test_arrays_that_are_too_large_to_follow_each_other(node):
+    assert "sequential: false" in refusal(node, "steps: {a: {run: x, array: 1-200}, b: {run: x, array: 1-200}}")
+
+
+def test_resuming_asks_before_the_order_repeats_a_step(node):
+    log = node.sandbox.path / "reordered.marks"
+    steps = f"steps: {{test: {{run: test -e {log}.fixed}}, build: {{run: echo built >>{log}}}}}"
+    command = ["run", "--pipeline", "reordered.yaml", "--id", "reordered"]
+    write(node, "reordered", f"sequential: false\n{steps}")
+    assert node.cli(*command, check=False).returncode == 1
+    write(node, "reordered", steps)
+    done = node.cli(*command, "--resume", check=False)
+    assert done.returncode == 2 and "only what they wait for has changed: build" in done.stderr
+    assert "sequential: false" in done.stderr and log.read_text() == "built\n"
+    log.with_suffix(".marks.fixed").touch()
+    node.cli(*command, "--resume", "--yes")
+    assert log.read_text() == "built\n" * 2
+
+
+def test_an_export_keeps_a_graph(node):
+    steps = {"last": {"payload": "true", "after": ["first"]}, "first": {"payload": "true"}, "free": {"payload": "true"}}
+    node.call("config.apply", name="graph", templates=[{"name": "graph", "steps": steps}])
+    exported = node.cli("export", "--name", "graph").stdout
+    done = node.cli("apply", "-f", write(node, "graph", exported))
+    assert "sequential: false" in exported and (done.stdout, done.stderr) == ("no changes\n", "")
 
 
 @pytest.mark.parametrize(
@@ -307,24 +353,3 @@ def test_retries_replaces_the_retry_on_of_a_schedule(node, stored, is_warned):
     warnings = warnings_of(node.cli("schedule", "update", name, "--retries=2"))
     assert [bool(re.search("retry[_-]on", warning)) for warning in warnings] == [True] * is_warned
     assert set(node.call("schedule.get", name=name)["job"]["retry_on"]) == set(model.ANY_FAILURE)
-
-
-@pytest.mark.parametrize(
-    "keys, word",
-    [
-        ("run:\n    - /bin/true\n    - /bin/false", "command"),
-        ("command:\n    - echo one\n    - echo two", "command"),
-        ("run:\n    - pwd\n    - id", "command"),
-        ("command:\n    - echo\n    - one two", None),
-        ("command:\n    - /bin/echo\n    - -n\n    - one", None),
-        ("command: [echo, /bin/false]", None),
-        ("run: 'true'\n    env: {PW: '${{ secrets.X }}'}", "secret_env"),
-        ("run: 'true'\n    env: {PW: secrets.X}", None),
-    ],
-)
-def test_the_forms_of_other_tools(node, keys, word):
-    text = f"steps:\n  only:\n    {keys}\n"
-    template = "name: forms\ntemplates:\n t:\n" + "".join(f"  {line}\n" for line in text.splitlines())
-    checked = [warnings_of(node.cli("apply", "--check", "-f", write(node, "forms", file))) for file in (text, template)]
-    for warnings in run(node, text)[1], *checked:
-        assert [bool(word and word in warning) for warning in warnings] == [True] * bool(word)

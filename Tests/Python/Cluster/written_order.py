@@ -128,12 +128,22 @@ def generate(dice, name, runners, has_flags):
                 some = dice.choice([earlier[-1:], dice.sample(earlier, dice.randint(0, position))])
                 forms = [some, some[0]] if len(some) == 1 else [some]
                 keys[key] = dice.choice(forms + [{f"from-{name}": name for name in some}] * (key == "input_from"))
+    # These two would be refused.
+    if not is_ordered(pipeline) and not has_links(pipeline):
+        pipeline.is_list = False
+    for step, keys in pipeline.steps.items():
+        if pipeline.setting(step, "max_attempts")[0] and not retry_policy(pipeline, step)[1]:
+            keys["retry_on"] = []
     return pipeline
 
 
 def is_ordered(pipeline):
     """Whether a reader expects the steps to run from top to bottom."""
-    return pipeline.top.get("sequential", pipeline.is_list)
+    return pipeline.top.get("sequential", True)
+
+
+def has_links(pipeline):
+    return any(key in keys for keys in pipeline.steps.values() for key in LINKS)
 
 
 def attempts(maximum, retry_on):
@@ -153,25 +163,22 @@ def retry_policy(pipeline, step):
     key, count = pipeline.setting(step, "retries", "max_attempts")
     if key:
         maximum = count + (key == "retries")
-    if explicit := pipeline.setting(step, "retry_on")[1]:
+    if (explicit := pipeline.setting(step, "retry_on")[1]) is not None:
         return maximum, explicit, None
     if pipeline.setting(step, "retries")[0]:
         return maximum, ANY_FAILURE, inherited if inherited and set(inherited) != set(ANY_FAILURE) else None
     return maximum, inherited, None
 
 
-def released_jobs(pipeline):
-    """Returns the jobs that the file stands for without `sequential: true`."""
+def graph_jobs(pipeline):
+    """Returns the jobs that the file stands for with `sequential: false`."""
     links = {step: [keys[key] for key in LINKS if key in keys] for step, keys in pipeline.steps.items()}
     ordinary = [step for step in pipeline.steps if not pipeline.is_always(step)]
-    is_chain = pipeline.is_list and not any(links.values())
     jobs = {}
     for step, keys in pipeline.steps.items():
         after = [name for value in links[step] for name in listed(value)]
         if pipeline.is_always(step):
             after += ordinary
-        elif is_chain:
-            after += ordinary[: ordinary.index(step)][-1:]
         for member in pipeline.members(step):
             jobs[member] = Job(
                 after={job for name in after for job in pipeline.members(name)},
@@ -262,13 +269,13 @@ def named(lines):
 
 def job_faults(pipeline, jobs):
     """Compares the stored jobs with the file."""
-    released = released_jobs(pipeline)
-    if jobs.keys() != released.keys():
+    graph = graph_jobs(pipeline)
+    if jobs.keys() != graph.keys():
         yield f"the jobs are {sorted(jobs)}"
         return
-    is_sequential = pipeline.top.get("sequential")
+    is_sequential = is_ordered(pipeline)
     for name, job in jobs.items():
-        for key, expected in vars(released[name]).items():
+        for key, expected in vars(graph[name]).items():
             actual = getattr(job, key)
             if not (actual >= expected if key == "after" and is_sequential else actual == expected):
                 yield f"{name}: {key} is {actual}, not {expected}"
@@ -278,17 +285,15 @@ def job_faults(pipeline, jobs):
 
 def order_warning_faults(pipeline, warnings):
     lines, affected = [line for line in warnings if "sequential" in line], {}
-    if pipeline.is_list and "sequential" not in pipeline.top:
-        affected = misordered(pipeline, released_jobs(pipeline), only_causes=True)
+    if "sequential" not in pipeline.top:
+        if has_links(pipeline):
+            affected = misordered(pipeline, graph_jobs(pipeline), only_causes=True)
         for step, below in itertools.combinations(pipeline.steps, 2):
             if pipeline.is_always(step) and not pipeline.is_always(below):
                 affected.setdefault(step, f"it runs after {below}")
-    elif "sequential" not in pipeline.top:
-        # The warning about a mapping without dependencies may suggest the key.
-        lines = [line for line in lines if "none depends on another" not in line]
     if len(lines) > bool(affected):
         yield f"a needless warning: {lines[-1]}"
-    if pipeline.top.get("sequential") and any("none depends on another" in line for line in warnings):
+    if any("none depends on another" in line for line in warnings):
         yield "a warning calls the steps unordered"
     yield from (f"no warning names {step}: {affected[step]}" for step in affected.keys() - named(lines))
 
