@@ -3,8 +3,8 @@ import ExactText
 import Gossip
 import Logging
 
-/// Applies the schedules of a node's configuration when it starts.
-package struct ConfiguredSchedules {
+/// Applies the schedules of a node's configuration when it starts, and pauses those that have left it.
+package struct ConfiguredSchedules: Sendable {
   private let registry: RunnerRegistry
   private let writer: ScheduleWriter
   private let logger: Logger
@@ -15,9 +15,10 @@ package struct ConfiguredSchedules {
     self.logger = logger
   }
 
-  /// Stores the configured schedules, marks those that are no longer configured, and logs all warnings.
+  /// Stores the configured schedules, pauses those that are no longer configured, and logs all warnings.
   package func apply(_ configured: [Schedule]) async {
     let names = Set(configured.map(\.name))
+    await restoreListed(among: configured)
     _ = await configured.concurrentMap(atOnce: 256, on: registry.loop) { schedule in
       await save(schedule.name) { try await writer.save([schedule], from: .configuration) }
     }
@@ -26,6 +27,20 @@ package struct ConfiguredSchedules {
       for warning in registry.warnings(about: schedule) {
         logger.warning("schedule needs attention", metadata: ["schedule": "\(schedule.name)", "reason": "\(warning)"])
       }
+    }
+  }
+
+  /// Resumes the schedules that another node pauses although this one still lists them, until it is cancelled.
+  package func keepListed(_ configured: [Schedule]) async {
+    while !configured.isEmpty, (try? await registry.loop.sleep(for: .seconds(2))) != nil {
+      await restoreListed(among: configured)
+    }
+  }
+
+  private func restoreListed(among configured: [Schedule]) async {
+    for name in configured.map(\.name)
+    where registry.schedules.notes(of: name).source == .removedFromConfig && registry.schedules[name] != nil {
+      await save(name) { try await writer.setListed(true, name) }
     }
   }
 
@@ -38,10 +53,13 @@ package struct ConfiguredSchedules {
 
   private func markRemoved(_ name: ScheduleName) async throws {
     let notes = registry.schedules.notes(of: name)
-    // A live peer that configured the schedule may still have it in its own file.
-    guard notes.source == .config, let node = notes.sourceNode,
-      node == registry.node.member || !registry.view.isPresent(node)
+    // Someone else's pause must outlast a return to the configuration, which ends ours.
+    guard notes.source == .config, let node = notes.sourceNode, registry.schedules[name]?.schedule.isPaused == false
     else { return }
-    try await writer.note(.removedFromConfig, of: [ExactText(name.rawValue)])
+    // The peer that configured the schedule may still have it in its own file. One that is down is expected back,
+    // except with a shared store, whose nodes are replaced under new names.
+    let isGone =
+      registry.store.isRemote ? !registry.view.isPresent(node) : !registry.isMember(NodeName(trusted: node.rawValue))
+    if node == registry.node.member || isGone { try await writer.setListed(false, name) }
   }
 }

@@ -71,7 +71,8 @@ extension RunnerRegistry {
     warnings += ScriptWarnings.about(schedule.job)
     let notes = schedules.notes(of: schedule.name)
     if notes.source == .removedFromConfig, let node = notes.sourceNode {
-      warnings.append("no longer in the configuration of node \"\(node.rawValue)\"; delete it, or update it to keep it")
+      let remedy = schedule.isPaused ? ", so it is paused; delete it, or resume it" : "; delete it, or update it"
+      warnings.append("no longer in the configuration of node \"\(node.rawValue)\"\(remedy) to keep it")
     }
     for runner in schedule.runners where isSuspended(runner) {
       let isStopped = view.claim(of: runner)?.state == .stopped
