@@ -46,7 +46,7 @@ package struct HeroSupervisor: AsyncParsableCommand {
 
       EXIT STATUS
         0 success
-        1 failure, or truncated output
+        1 failure, or an incomplete result
         2 invalid usage or configuration
         3 no node is reachable
         4 the node rejected the request
@@ -73,29 +73,31 @@ package struct HeroSupervisor: AsyncParsableCommand {
   /// Parses the arguments that follow the program's name.
   /// - Throws: `CommandFailure` for a mistake, or `CleanExit` with the text that was requested.
   package static func command(from arguments: [String]) async throws -> any ParsableCommand {
-    let invocation = try Invocation(arguments)
-    let command = try await parse(invocation)
+    let (command, invocation) = try await parse(Invocation(arguments))
     // The parser returns its own `help` command for -h and --help.
     let options = invocation.rest.prefix { $0 != "--" }
     let isShort = type(of: command)._commandName == "help" && options.contains("-h") && !options.contains("--help")
     if !invocation.isRequest, isShort || !type(of: command).configuration.subcommands.isEmpty {
       throw CleanExit.message(ShortHelp(invocation: invocation).text)
     }
-    MisreadOptions.warn(in: invocation.rest, of: type(of: command))
+    try MisreadOptions.check(invocation.rest, of: type(of: command))
     return command
   }
 
-  private static func parse(_ invocation: Invocation) async throws -> any ParsableCommand {
+  /// Also returns the command line with the aliases of its options replaced.
+  private static func parse(_ invocation: Invocation) async throws -> (any ParsableCommand, Invocation) {
     // Asynchronous parsing would start the global executor's threads, which wake an idle node every second.
-    if invocation.arguments.first == "node", let node = try? NodeCommand.parse(invocation.rest) { return node }
+    if invocation.arguments.first == "node", let node = try? NodeCommand.parse(invocation.rest) {
+      return (node, invocation)
+    }
     var scriptError: (any Error)?
     if let words = ShellCommandWords(invocation) {
       do {
         let command = try await asyncParseAsRoot(words.arguments)
-        if words.areScript(of: command) { return command }
+        if words.areScript(of: command) { return (command, invocation) }
       } catch { scriptError = error }
     }
-    do { return try await asyncParseAsRoot(invocation.arguments) } catch {
+    do { return (try await asyncParseAsRoot(invocation.arguments), invocation) } catch {
       let isScriptRequest = invocation.arguments.first?.hasPrefix("--generate-completion-script") == true
       let root: any ParsableCommand.Type = isScriptRequest ? CompletionRoot.self : self
       let code = root.exitCode(for: error)

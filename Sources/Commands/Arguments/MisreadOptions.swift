@@ -1,8 +1,9 @@
 import ArgumentParser
 import Catalog
+import ExactText
 import Terminal
 
-/// Warns about options that parse but are probably mistakes. Scripts may rely on them, so they are not errors.
+/// Finds options that parse, but do not mean what was typed.
 enum MisreadOptions {
   static let executorRemark = "-e selects the executor; set a variable with --env NAME=VALUE"
 
@@ -13,18 +14,36 @@ enum MisreadOptions {
     }
   }
 
-  static func warn(in arguments: [String], of command: any ParsableCommand.Type) {
+  /// Throws if the parser has dropped a value: it keeps only the last of an option that takes one.
+  static func check(_ arguments: [String], of command: any ParsableCommand.Type) throws(CommandFailure) {
     if takesExecutorForVariable(arguments) { StandardStreams.error("warning: \(executorRemark)\n") }
-    let words = arguments.prefix { $0 != "--" }
-
-    // The parser keeps only the last value of an option that takes one.
-    let names = words.filter { $0.hasPrefix("-") }.map { String($0.prefix { $0 != "=" }) }
-    let repeated = Dictionary(grouping: names) { $0 }.filter { $0.value.count > 1 }.keys
-    if repeated.isEmpty { return }
-    let single = Parameter.all(of: command).filter { $0.takesValue && !$0.isRepeating }
-    for name in repeated.sorted() where single[name: name] != nil {
-      let advice = name == "--cron" ? "; \(CronExpression.adviceForSeveral)" : ""
-      StandardStreams.error("warning: \(name) is repeated; only its last value is used\(advice)\n")
+    for name in repeatedOptions(in: arguments.prefix { $0 != "--" }, of: command) {
+      // An upgrade restarts these with their former command lines.
+      if command is NodeCommand.Type || command is WorkerCommand.Type {
+        StandardStreams.error("warning: \(name) is repeated; only its last value is used\n")
+        continue
+      }
+      // A value may be a secret, so none is quoted.
+      let advice = name == "--cron" ? CronExpression.adviceForSeveral : "pass it once"
+      throw .usage("\(name) is repeated with another value, but takes only one; \(advice)")
     }
+  }
+
+  private static func repeatedOptions(in words: ArraySlice<String>, of command: any ParsableCommand.Type) -> [String] {
+    func name(of word: String) -> String { String(word.prefix { $0 != "=" }) }
+    // Describing the command is slow, so it needs a suspicion. A short name is the first letter of the long one.
+    let names = words.filter { $0.hasPrefix("-") }.map(name)
+    let hasTwin = names.contains { short in short.utf8.count == 2 && names.contains { $0.hasPrefix("-\(short)") } }
+    guard hasTwin || Set(names).count < names.count else { return [] }
+    let parameters = Parameter.all(of: command)
+    var (rest, values, repeated): (ArraySlice<String>, [String: String], [String]) = (words, [:], [])
+    while let word = rest.popFirst() {
+      let written = name(of: word)
+      guard let option = parameters[name: written], option.takesValue, let long = option.names.last else { continue }
+      let value = written == word ? rest.popFirst() ?? "" : String(word.dropFirst(written.count + 1))
+      guard !option.isRepeating, let earlier = values.updateValue(value, forKey: long) else { continue }
+      if !earlier.isExactly(value), !repeated.contains(long) { repeated.append(long) }
+    }
+    return repeated
   }
 }
