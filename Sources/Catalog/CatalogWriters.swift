@@ -58,6 +58,8 @@ package protocol CatalogHost: Actor {
   nonisolated func isMember(_ name: NodeName) -> Bool
   nonisolated func wasRemoved(_ name: RunnerName) -> Bool
   nonisolated func firing(forResuming name: ScheduleName) -> Firing?
+  /// The settings in force on the node that owns a runner; `nil` if it does not respond.
+  func ownersSettings(of name: RunnerName) async -> RunnerOverrides?
   func configuredRunners() async throws(SupervisorError) -> Set<RunnerName>
   func webhookNames() async -> Set<String>
   func isStopped(runner name: RunnerName) async -> Bool

@@ -26,6 +26,8 @@ extension RunnerRegistry: CatalogHost {
     overrides.applied(to: local.settings(for: name, queue: queue), withheld: [])
   }
 
+  package func ownersSettings(of name: RunnerName) async -> RunnerOverrides? { try? await runners.settings(of: name) }
+
   /// Returns the runners in the configuration of any member that is up.
   package func configuredRunners() async throws(SupervisorError) -> Set<RunnerName> {
     var names = Set(local.configured.keys)

@@ -7,7 +7,7 @@ import Testing
       let typo = job("j", executor: "echo").with("afer", value: ["x"]).with("priority", value: 1)
       let calls: [(JSON, JSON, String)] = [
         ("job.run", ["job": typo, "run_at": "2090-01-01T00:00:00Z"], "run_at, afer"),
-        ("jobs.submit", ["jobs": [typo, typo]], "afer"),
+        ("jobs.submit", ["jobs": [job("k", executor: "echo").with("status", value: "failed")]], "status"),
       ]
       for (method, params, ignored) in calls {
         let request: JSON = [

@@ -37,12 +37,13 @@ package struct ApplyPlan: Sendable {
   package init(_ request: ApplyRequest, _ writers: CatalogWriters, _ access: any CatalogAccess) async throws {
     (self.request, self.writers, self.access) = (request, writers, access)
     for kind in DefinitionKind.all { try await planWanted(kind, kind.writer(writers)) }
+    if request.leftovers == .undecided { try requireNoUnlistedWork() }
     add(followingServices(), of: .service, followingServices: false)
     for kind in DefinitionKind.all.reversed() {
       switch request.leftovers {
       case .prune: try await planDeletions(kind, kind.writer(writers))
       case .disown: try planDisowning(kind, kind.writer(writers))
-      case .keep:
+      case .keep, .undecided:
         for value in leftovers[kind.noun] ?? [] where value.runners.allSatisfy(access.allows) {
           warnings.append("\(kind.noun) \(value.key.rawValue) is no longer in the file; it remains until it is pruned")
         }
@@ -55,6 +56,20 @@ package struct ApplyPlan: Sendable {
     let runners = outcomes[DefinitionKind.runner.noun]?.values.compactMap { $0 as? RunnerDefinition } ?? []
     try writers.runners.requireEqualSizes(runners, in: Set(changedRunners.map(\.queue)))
     try checkReleases(of: runners, changedQueues: Set(changedRunners.map(\.queue)))
+  }
+
+  /// A schedule or service that was renamed would run under both names.
+  private func requireNoUnlistedWork() throws(JSONRPCError) {
+    let unlisted = [DefinitionKind.schedule, .service].map { kind in
+      (kind, (leftovers[kind.noun] ?? []).filter { $0.runners.allSatisfy(access.allows) }.map { $0.key })
+    }.filter { !$0.1.isEmpty }
+    if unlisted.isEmpty { return }
+    let names = unlisted.map { $0.naming($1) }.joined(separator: " and the ")
+    throw .wrongState(
+      "The \(names) would keep running, although \"\(request.owner)\" no longer lists that; set prune to true to delete "
+        + "or false to keep it, or set disown",
+      data: ["unlisted": JSON(strings: unlisted.flatMap { kind, names in names.map { "\(kind.noun) \($0.rawValue)" } })]
+    )
   }
 
   private var changedRunners: [RunnerDefinition] { changes.compactMap { $0.value as? RunnerDefinition } }
@@ -83,7 +98,8 @@ package struct ApplyPlan: Sendable {
     var all = Dictionary(stored.map { ($0.key, $0) }) { $1 }
     var (changes, skipped): ([Change], [ExactText]) = ([], [])
     var pacer = Pacer(on: writers.schedules.host.loop)
-    for case let parsed as Writer.Value in request.definitions[kind.noun] ?? [] {
+    var (mistakes, storedMistakes) = (JobMistakes(writers.schedules.host), JobMistakes(writers.schedules.host))
+    for case (let index, let parsed as Writer.Value) in (request.definitions[kind.noun] ?? []).enumerated() {
       await pacer.pace()
       let value = writer.completed(parsed, over: all[parsed.key], in: self)
       let (name, present) = (value.key, all.updateValue(value, forKey: value.key))
@@ -108,7 +124,20 @@ package struct ApplyPlan: Sendable {
       }
       let checked = try await writer.check(value, over: present, in: &self)
       all[name] = writer.outcome(of: value, checked: checked)
-      let (before, after) = (present?.definition, checked.definition)
+      let place = "params.\(kind.list)[\(index)]"
+      try (value as? Template)?.refuseNewCodeParameters(over: present as? Template, at: place)
+      for (path, job) in value.writtenJobs where JobMistakes.mayConcern(job) {
+        try await mistakes.refuse(
+          job, at: "\(place).\(path)", on: outcome(.runner, ExactText(job.runner.rawValue)),
+          replacing: present?.payloads ?? [])
+      }
+      var before = present?.definition
+      let after = checked.definition
+      // What an export adds to a stored definition is no change.
+      if let stored = before, stored != after, !value.writtenJobs.isEmpty {
+        let stated = await storedMistakes.stating(stored)
+        if stated != stored, stated.isSpelling(of: after) { before = after }
+      }
       warnings += settingWarnings(about: all[name] ?? value, of: kind)
       guard before != after || former != request.owner else { continue }
       var change = Change(

@@ -17,7 +17,11 @@ package struct ApplyRequest: Sendable {
   }
 
   /// What becomes of the definitions that were applied under the same name, and are not in the request.
-  enum Leftovers { case keep, prune, disown }
+  enum Leftovers {
+    case keep, prune, disown
+    /// They are kept, but a schedule or service among them stops the call.
+    case undecided
+  }
 
   let owner: Owner
   /// The owner whose definitions it may take over.
@@ -37,7 +41,7 @@ package struct ApplyRequest: Sendable {
     adopted = try params.optionalName("adopt")
     let (prunes, disowns) = (try params.bool("prune", default: false), try params.bool("disown", default: false))
     if prunes, disowns || adopted != nil { throw params.invalid("prune", expected: "to come without adopt and disown") }
-    leftovers = prunes ? .prune : disowns ? .disown : .keep
+    leftovers = prunes ? .prune : disowns ? .disown : params.optional("prune") == nil ? .undecided : .keep
     isServicesOnly = try params.bool("services_only", default: false)
     if params.optional("deployments") != nil {
       let given = try params.params("deployments")

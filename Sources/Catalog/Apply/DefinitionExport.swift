@@ -76,7 +76,7 @@ package struct DefinitionExport: Sendable {
   ) async throws -> [any Definition] {
     let (stored, configured) = (await writer.stored(), Set(try await writer.configured()))
     var (values, entries): ([any Definition], [JSON]) = ([], [])
-    var pacer = Pacer(on: writers.schedules.host.loop)
+    var (pacer, mistakes) = (Pacer(on: writers.schedules.host.loop), JobMistakes(writers.schedules.host))
     for value in stored where !configured.contains(value.key) {
       await pacer.pace()
       let (applied, isVisible) = (await kind.owner(of: value.key, writers), value.runners.allSatisfy(access.allows))
@@ -88,7 +88,8 @@ package struct DefinitionExport: Sendable {
         throw JSONRPCError.unauthorized("the export would include runners that this key may not read")
       }
       values.append(value)
-      entries.append(try Self.entry(of: value, kind, access))
+      let entry = try Self.entry(of: value, kind, access)
+      entries.append(value is Schedule || value is Template ? await mistakes.stating(entry) : entry)
     }
     try await requireReadable(kind, besides: Set(stored.map(\.key)), writers)
     guard entries.count <= ApplyRequest.maximumEntries else {
@@ -112,9 +113,21 @@ package struct DefinitionExport: Sendable {
     -> JSON
   {
     let name: JSONObject = kind.isSingle ? [:] : ["name": .string(value.key.rawValue)]
-    if let service = value as? Service { return .object(JSONObject(members: name.members + service.members.members)) }
+    if let service = value as? Service {
+      var entry = JSONObject(members: name.members + service.members.members)
+      if !service.current.program.job.rules.errexit { entry["strict"] = false }
+      return .object(entry)
+    }
     guard let hook = value as? StoredWebhook else {
-      return .object(JSONObject(members: name.members + (value.definition.objectValue?.members ?? [])))
+      var entry = JSONObject(members: name.members + (value.definition.objectValue?.members ?? []))
+      if let code = (value as? RunnerDefinition)?.release.code, !code.rules.errexit,
+        var fields = entry["code"]?.objectValue,
+        ["prepare", "before_update"].contains(where: { fields[$0]?.isNull == false })
+      {
+        fields["strict"] = false
+        entry["code"] = .object(fields)
+      }
+      return .object(entry)
     }
     guard access.isAdmin else {
       throw JSONRPCError.unauthorized("the export includes webhooks, so it needs an admin key")

@@ -45,6 +45,10 @@ extension OfflineCheck {
   ) {
     if let reason = runner.overrides.exclusion(of: job) { faults.append(("\(path).executor", ": \(reason)")) }
     var settings = runner.settings(defaults)
+    // The configuration may give the runner `default` its conditions.
+    if runner.runner != .fallback, JobMistakes.countsOnRunner(job), JobMistakes.retriesNothing(settings) {
+      faults.append(("\(path).max_attempts", " \(JobMistakes.unusedAttempts(of: job))"))
+    }
     if runner.runner == .fallback {
       // Its configuration decides what the file leaves open.
       settings.workers = runner.overrides.workers ?? .cluster

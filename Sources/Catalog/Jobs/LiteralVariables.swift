@@ -14,7 +14,9 @@ struct LiteralVariables {
     var found: [String] = []
     func search(_ job: JSONObject, at path: String) {
       for (key, value) in job.members where key != "payload" {
-        if let remark = Self.expression(in: value) { found.append("\(path).\(key): \(remark)") }
+        if let remark = expression(in: value, isData: key == "env_vars" || key == "array") {
+          found.append("\(path).\(key): \(remark)")
+        }
         guard let name = reference(in: value, isVariable: key == "env_vars") else { continue }
         found.append("\(path).\(key): $\(name) is not expanded in this field; use it in the payload")
       }
@@ -31,10 +33,10 @@ struct LiteralVariables {
     return Array(found.prefix(Self.maximumWarnings)) + ["and \(found.count - Self.maximumWarnings) more of this kind"]
   }
 
-  /// Searches only the values of `env_vars`.
-  func warnings(aboutVariablesOf job: JSONObject) -> [String] {
-    let found = (job["env_vars"]?.objectValue?.members ?? []).compactMap { variable, value in
-      Self.expression(in: value).map { "\(variable.shortened(toBytes: 64)): \($0)" }
+  /// Searches only the values of one mapping.
+  func warnings(aboutVariablesOf job: JSONObject, in field: String = "env_vars") -> [String] {
+    let found = (job[field]?.objectValue?.members ?? []).compactMap { variable, value in
+      expression(in: value, isData: true).map { "\(variable.shortened(toBytes: 64)): \($0)" }
         ?? reference(in: value, isVariable: true).map {
           "$\($0) is not expanded in the value of \(variable.shortened(toBytes: 64)); export the variable in the command"
         }
@@ -42,20 +44,12 @@ struct LiteralVariables {
     return Array(found.prefix(Self.maximumWarnings))
   }
 
-  /// Explains `${{ … }}`, which a workflow of GitHub Actions would evaluate.
-  private static func expression(in value: JSON) -> String? {
+  /// - Parameter isData: whether `$(…)` counts too.
+  private func expression(in value: JSON, isData: Bool) -> String? {
     if let elements = value.arrayValue ?? value.objectValue?.members.map({ $0.value }) {
-      return elements.lazy.compactMap(expression).first
+      return elements.lazy.compactMap { expression(in: $0, isData: isData) }.first
     }
-    var rest = (value.stringValue ?? "").utf8[...]
-    while let sign = rest.firstIndex(of: UInt8(ascii: "$")) {
-      rest = rest[sign...].dropFirst()
-      guard rest.starts(with: "{{".utf8) else { continue }
-      let isSecret = rest.dropFirst(2).drop { $0 == UInt8(ascii: " ") }.starts(with: "secrets.".utf8)
-      return "${{ … }} is not evaluated, so the job gets that text"
-        + (isSecret ? "; pass a secret with secret_env: {VARIABLE: NAME}" : "")
-    }
-    return nil
+    return value.stringValue.flatMap { ForeignExpression(in: $0, countsCommands: isData) }?.explanation
   }
 
   /// - Parameter isVariable: if so, any name counts that is written as in a shell, and is not part of a word or hash.

@@ -141,6 +141,13 @@ extension JSONObject {
     return job
   }
 
+  /// Gives this job the `strict` of its pipeline or template, if that has one and the job has none.
+  /// - Parameter executor: that of a job that names none.
+  package mutating func inherit(strict: Bool?, executor: String? = nil) {
+    if strict == true { inheritStrict(executor: executor) }
+    if strict == false, self["strict"]?.isNull != false { self["strict"] = false }
+  }
+
   /// Sets members of the nested object `field`, which is created if necessary.
   mutating func merge(_ others: JSONObject, into field: String) {
     var nested = self[field]?.objectValue ?? [:]

@@ -1,6 +1,7 @@
 import ExactText
 import JSONRPC
 import JobModel
+import Shell
 
 /// Finds the settings that are valid, but will not have their apparent effect. Flags and files both pass through it.
 ///
@@ -45,6 +46,7 @@ package struct SettingWarnings {
     case DefinitionKind.schedule.noun:
       let job = entry["template"] == nil ? entry["job"]?.objectValue ?? [:] : [:]
       found = about(job: job) + [missingFile(in: job), timeZone(of: entry), missingSecret(of: job)]
+      found += LiteralVariables([]).warnings(aboutVariablesOf: entry, in: "params")
     case DefinitionKind.service.noun: found = about(job: entry) + [missingFile(in: entry)]
     default: break
     }
@@ -54,7 +56,7 @@ package struct SettingWarnings {
   /// - Parameter inputs: what the script may call the files that are sent to the job.
   package func about(job: JSONObject, inputs: [String] = []) -> [String] {
     ScriptWarnings.about(job, inputs: inputs, hasCode: hasCode) + LiteralVariables([]).warnings(aboutVariablesOf: job)
-      + [strayCommand(in: job), retries(of: job)].compactMap { $0 }
+      + [strayCommand(in: job), doubtfulRetries(of: job)].compactMap { $0 }
   }
 
   /// Each warning begins with the path of its job.
@@ -71,16 +73,12 @@ package struct SettingWarnings {
     if case .job(let fields) = graph { jobs = [("job", fields)] }
     if case .pipeline(let steps) = graph {
       jobs = steps.map { ("steps.\($0.name)", defaults.overridden(by: $0.fields)) }
-      if steps.count(where: { !$0.isAlways }) > 1, !steps.contains(where: \.declaresOrder) {
-        found.append(
-          "steps: none depends on another, so they start together and a failure stops none; "
-            + "order them with after, or give one \"after: []\" if that is intended")
-      }
     }
     // Many steps may inherit one mistake.
     var seen: Set<ExactText> = []
     for (path, job) in jobs {
-      for case let text? in [strayCommand(in: job), retries(of: job)] where seen.insert(ExactText(text)).inserted {
+      for case let text? in [strayCommand(in: job), doubtfulRetries(of: job)]
+      where seen.insert(ExactText(text)).inserted {
         found.append("\(path): \(text)")
       }
     }
@@ -100,6 +98,14 @@ package struct SettingWarnings {
     retries(of: job, runner: job["runner"]?.stringValue ?? RunnerName.fallback.rawValue, isRunner: false)
   }
 
+  /// Leaves the certain case to the node, which refuses it.
+  private func doubtfulRetries(of job: JSONObject) -> String? {
+    guard let text = retries(of: job) else { return nil }
+    guard JobMistakes.countsOnRunner(job) else { return text }
+    let workers = runner(job["runner"]?.stringValue ?? RunnerName.fallback.rawValue)?["workers"]?.stringValue
+    return JobMistakes.runsOnlyScripts(workers.flatMap { RunnerWorkers(rawValue: $0) } ?? .local) ? nil : text
+  }
+
   private func retries(of own: JSONObject, runner name: String, isRunner: Bool) -> String? {
     let attempts = own["max_attempts"]?.integerValue
     if let conditions = own["retry_on"], !conditions.isNull {
@@ -112,6 +118,7 @@ package struct SettingWarnings {
       settings["retry_on"]?.arrayValue?.isEmpty != false
     else { return nil }
     // The program in a remote worker can ask for a retry itself.
+    if own["executor"] == .string(ExecutorName.task.rawValue) { return nil }
     if settings["workers"] == "remote" || settings["workers"] == "both", isRunner || !Self.isShell(own) { return nil }
     let given = attempts.map { setting("max_attempts", $0) } ?? setting("backoff")
     let cause = isRunner ? "unless the job sets" : "because neither the job nor its runner sets"

@@ -1,4 +1,5 @@
 import ExactText
+import Gossip
 import JSONRPC
 import JobModel
 
@@ -49,7 +50,8 @@ extension ScheduleWriter: DefinitionWriter {
     if case .cron(let cron, _) = schedule.timing, let warning = cron.warning {
       plan.warnings.append("schedule \(schedule.name): \(warning)")
     }
-    return schedule.following(present)
+    let lacksDefaults = try await schedule.job.hasDefaults ? !records.mayAdopt(.newDefaults, of: host) : false
+    return (lacksDefaults ? schedule.withoutDefaults : schedule).following(present)
   }
 
   func apply(_ schedules: [Schedule], _ access: any CatalogAccess) async throws {

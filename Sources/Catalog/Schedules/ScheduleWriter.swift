@@ -49,8 +49,19 @@ package struct ScheduleWriter: Sendable {
   /// Stores whole definitions. Repeating the call changes nothing.
   package func save(_ schedules: [Schedule], from source: Source) async throws {
     let (names, now) = (schedules.map(\.key), host.scheduleTime)
-    let wanted = Dictionary(zip(names, schedules.map { $0.created(at: now) })) { $1 }
     let new = Set(schedules.filter { host.schedules[$0.name] == nil }.map(\.key))
+    if case .api = source {
+      for schedule in schedules where new.contains(schedule.key) { try await refuseMistakes(in: schedule, over: nil) }
+    }
+    // Repeating a stored schedule must not end the way back to the previous release.
+    let needsDefaults = schedules.contains { schedule in
+      if case .apply = source { return schedule.job.hasDefaults }
+      return schedule.job.hasDefaults && host.schedules[schedule.name].map { schedule.repeats($0.schedule) } != true
+    }
+    let lacksDefaults = try await needsDefaults ? !records.adopts(.newDefaults, of: host) : false
+    let wanted = Dictionary(zip(names, schedules.map { (lacksDefaults ? $0.withoutDefaults : $0).created(at: now) })) {
+      $1
+    }
     try await records.change([.schedule], each: names) { (subject, known, all) throws(JSONRPCError) in
       let (schedule, present) = (wanted[subject.name]!, Schedule(known))
       let isRepeat = present.map(schedule.repeats) == true
@@ -72,6 +83,15 @@ package struct ScheduleWriter: Sendable {
     }
   }
 
+  /// A stored job may keep its mistakes while other fields change.
+  private func refuseMistakes(in schedule: Schedule, over present: Schedule?) async throws(JSONRPCError) {
+    var (job, mistakes) = (schedule.job, JobMistakes(host))
+    if let old = present?.job, old.runner == job.runner, old.options?.retry == job.options?.retry {
+      job = job.changingOptions { $0.retry = RetryPolicy() }
+    }
+    try await mistakes.refuse(job, at: "params.job", on: nil, replacing: present?.payloads ?? [])
+  }
+
   private static func admit(_ name: ScheduleName, over known: Record?, isNew: Bool, among all: RecordMap)
     throws(JSONRPCError)
   {
@@ -89,13 +109,33 @@ package struct ScheduleWriter: Sendable {
   /// Changes the fields that a call names.
   package func update(_ schedule: Schedule, _ params: Params, _ access: any CatalogAccess) async throws {
     let name = schedule.name
+    let wanted = try definition(name, params, access, over: schedule)
+    try await refuseMistakes(in: wanted, over: schedule)
+    let needsDefaults = params.optional("job") != nil && wanted.job.hasDefaults
+    let lacksDefaults = try await needsDefaults ? !records.adopts(.newDefaults, of: host) : false
     try await change(name) { present throws(JSONRPCError) in
       present = try definition(name, params, access, over: present)
+      if lacksDefaults { present = present.withoutDefaults }
     }
     if host.schedules.notes(of: name).source == .removedFromConfig { try await note(.api, of: [schedule.key]) }
   }
 
+  /// A schedule that has left the configuration becomes the caller's, so that no node reverts this.
   package func setPaused(_ isPaused: Bool, _ name: ScheduleName) async throws(JSONRPCError) {
+    if host.schedules.notes(of: name).source == .removedFromConfig {
+      try await note(.api, of: [ExactText(name.rawValue)])
+    }
+    try await store(isPaused: isPaused, name)
+  }
+
+  /// Pauses a schedule that no configuration lists any longer, or resumes one that a configuration lists after all.
+  package func setListed(_ isListed: Bool, _ name: ScheduleName) async throws(JSONRPCError) {
+    // The note comes last, because other nodes react to it.
+    try await store(isPaused: !isListed, name)
+    try await note(isListed ? .config : .removedFromConfig, of: [ExactText(name.rawValue)])
+  }
+
+  private func store(isPaused: Bool, _ name: ScheduleName) async throws(JSONRPCError) {
     if !isPaused {
       try await records.change(.lastFiring, name.rawValue) { (_, _) throws(JSONRPCError) in
         host.firing(forResuming: name).map { .set(body: $0.body) }

@@ -11,7 +11,7 @@ package struct TemplateName: Name, WireValue {
   package static var maximumBytes: Int { 64 }
 }
 
-/// A stored job or pipeline with declared parameters. Its record holds `members` as JSON.
+/// A stored job or pipeline with declared parameters. Its record holds `written` as JSON.
 package struct Template: Sendable {
   /// The job and each step have a `runner` and a `payload`.
   package enum Work: Sendable {
@@ -31,16 +31,48 @@ package struct Template: Sendable {
   package let runner: RunnerName
   /// Sorted, and including `runner`.
   package let runners: [RunnerName]
-  /// The fields of `template.set`, except the name.
-  package let members: JSONObject
+  /// The fields of `template.set`, except the name, as they were sent.
+  let written: JSONObject
   let size: RunSize
   /// That of its `Tenure`, which the directory supplies.
   var generation: Int64 = 0
   /// One job of each step, with default or empty values. Only `validated` sets them.
   var samples: [Job] = []
+  /// Whether its jobs get the defaults of new work. The record then has the member `rules`.
+  var hasDefaults = false
+
+  /// The fields with which a new template would behave like this one.
+  package var members: JSONObject {
+    if hasDefaults { return written }
+    func declining(_ job: JSON) -> JSON {
+      job.objectValue.map { .object($0.decliningDefaults(isStrict: written["strict"] == true)) } ?? job
+    }
+    var members = written
+    if let job = written["job"] { members["job"] = declining(job) }
+    if let steps = written["steps"]?.objectValue {
+      members["steps"] = .object(JSONObject(members: steps.members.map { ($0.key, declining($0.value)) }))
+    }
+    return members
+  }
+
+  /// The template as it is stored while a member would ignore the defaults.
+  var withoutDefaults: Template {
+    var template = self
+    template.hasDefaults = false
+    return template
+  }
 
   /// What its author should know about its parameters. `SettingWarnings` adds what concerns its jobs.
   package var warnings: [String] { parameters.compactMap(\.warning).map { "template \(name): \($0)" } }
+
+  /// Unlike a file, the API gives steps no order of their own.
+  package var orderWarning: String? {
+    guard case .steps(let steps) = work, steps.count(where: { !$0.isAlways }) > 1,
+      !steps.contains(where: \.declaresOrder)
+    else { return nil }
+    return "template \(name): steps: none depends on another, so they start together and a failure stops none; "
+      + "order them with after, or give one \"after: []\" if that is intended"
+  }
 
   var hasAlwaysStep: Bool { if case .steps(let steps) = work { steps.contains(where: \.isAlways) } else { false } }
 
@@ -54,13 +86,17 @@ package struct Template: Sendable {
   /// What `template.list` shows: everything but the job or the steps.
   package var outline: JSONObject {
     var object: JSONObject = ["name": .string(name.rawValue)]
-    for field in ["description", "runner", "strict", "params"] { object[field] = members[field] }
+    for field in ["description", "runner", "strict", "params"] { object[field] = written[field] }
     object["runners"] = JSON(strings: runners.map(\.rawValue))
-    object["step_count"] = .int(Int64(members["steps"]?.objectValue?.count ?? 0))
+    object["step_count"] = .int(Int64(written["steps"]?.objectValue?.count ?? 0))
     return object
   }
 
-  var body: [UInt8] { JSON.object(members).serialized() }
+  var body: [UInt8] {
+    var object = written
+    if hasDefaults { object["rules"] = "errexit,grace" }
+    return JSON.object(object).serialized()
+  }
 
   /// Checks a caller's values, and returns them with the defaults, as `env_vars`.
   package func variables(for given: Params) throws(JSONRPCError) -> JSONObject {

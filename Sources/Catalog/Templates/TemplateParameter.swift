@@ -22,7 +22,7 @@ package struct TemplateParameter: Sendable {
     "BASH_ENV", "HOME", "JAVA_TOOL_OPTIONS", "NODE_OPTIONS", "PATH", "PERL5OPT", "PYTHONHOME", "PYTHONPATH", "RUBYOPT",
     "SHELL",
   ]
-  /// These decide it for some programs only. Templates have been stored with them, so they get a warning.
+  /// These decide it for some programs only. A stored template may keep them, with a warning.
   private static let doubtfulVariables = [
     "CLASSPATH", "ENV", "GCONV_PATH", "GEM_HOME", "GEM_PATH", "GIT_ASKPASS", "GIT_EXEC_PATH", "GIT_EXTERNAL_DIFF",
     "GIT_PROXY_COMMAND", "GIT_SSH", "GIT_SSH_COMMAND", "GOFLAGS", "JDK_JAVA_OPTIONS", "LUA_CPATH", "LUA_INIT",
@@ -30,12 +30,12 @@ package struct TemplateParameter: Sendable {
     "PYTHONSTARTUP", "PYTHONUSERBASE", "RUBYLIB", "RUSTC_WRAPPER", "R_LIBS", "SSH_ASKPASS", "ZDOTDIR", "_JAVA_OPTIONS",
   ]
 
-  var warning: String? {
-    guard choices == nil, Self.doubtfulVariables.containsExactly(name) || name.hasPrefix("GIT_CONFIG") else {
-      return nil
-    }
-    return "the parameter \(name) may let callers choose which code runs; choose another name, or list the choices"
+  var mayChooseCode: Bool {
+    choices == nil && (Self.doubtfulVariables.containsExactly(name) || name.hasPrefix("GIT_CONFIG"))
   }
+
+  var warning: String? { mayChooseCode ? "the parameter \(name) \(Self.codeRemark)" : nil }
+  static let codeRemark = "may let callers choose which code runs; choose another name, or list the choices"
 
   init(_ name: String, _ declaration: Params) throws(JSONRPCError) {
     self.name = name

@@ -11,6 +11,7 @@ extension Template {
       let template = try? Template.parse(Params(object), name: TemplateName(trusted: record.name.rawValue))
     else { return nil }
     self = template
+    hasDefaults = object["rules"] != nil
   }
 
   static func parse(_ params: Params, name: TemplateName) throws(JSONRPCError) -> Template {
@@ -28,12 +29,12 @@ extension Template {
     var members = JSONObject()
     if let text = try params.optionalString("description") { members["description"] = .string(text) }
     members["runner"] = .string(runner.rawValue)
-    if try params.stepRule("strict") { members["strict"] = true }
+    members["strict"] = try strictness(in: params).map(JSON.bool)
     members["params"] = .object(declared.object)
     for field in ["job", "steps"] { members[field] = params.optional(field) }
     return Template(
       name: name, parameters: parameters, work: work, runner: runner, runners: Set(others + [runner]).sorted(),
-      members: members, size: RunSize(work))
+      written: members, size: RunSize(work))
   }
 
   /// Returns the field `params`, with an object for each name.
@@ -51,6 +52,10 @@ extension Template {
     return Params(declared, path: given.path)
   }
 
+  private static func strictness(in params: Params) throws(JSONRPCError) -> Bool? {
+    params.optional("strict") == nil ? nil : try params.bool("strict", default: false)
+  }
+
   private typealias ParsedWork = (work: Work, runner: RunnerName, others: [RunnerName])
 
   private static func parseJob(_ params: Params, runner given: RunnerName?) throws(JSONRPCError) -> ParsedWork {
@@ -62,7 +67,7 @@ extension Template {
     let runner = own ?? given ?? RunnerName.fallback
     var fields = job.object
     fields["runner"] = .string(runner.rawValue)
-    if try params.stepRule("strict") { fields.inheritStrict() }
+    fields.inherit(strict: try strictness(in: params))
     if let path = fields["artifacts"]?.stringValue { fields["artifacts"] = JSON(strings: [path]) }
     return (.job(fields), runner, [])
   }
@@ -77,7 +82,7 @@ extension Template {
     }
     var named: [RunnerName] = []
     for index in steps.indices {
-      if try params.stepRule("strict") { steps[index].fields.inheritStrict() }
+      steps[index].fields.inherit(strict: try strictness(in: params))
       let step = Params(steps[index].fields, path: params.field("steps.\(steps[index].name)"))
       if let own: RunnerName = try step.optionalName("runner") {
         named.append(own)

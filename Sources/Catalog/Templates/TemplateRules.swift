@@ -45,7 +45,7 @@ extension Template {
     let payloadBytes: Int = entries.compactMap { $0.optional("payload")?.stringValue?.utf8.count }.reduce(0, +)
     try require(payloadBytes, atMost: maximumPayloadBytes, "bytes of payload", at: place)
     let bytes = JSON.object(given.object).serialized()
-    // The record may add the runner and `params`.
+    // The record may add the runner, `params` and `rules`.
     try require(bytes.count, atMost: Record.maximumLargeBodyBytes - 1024, "bytes of JSON", at: place)
     // Numbers take the form that they have when read from the record, so that `apply` sees no difference.
     let params = Params((try? JSON.parse(bytes))?.objectValue ?? given.object, path: given.path)
@@ -58,6 +58,7 @@ extension Template {
       try params.params("job").refuseOthers(than: JobField.names(in: .schedule).filter { !refused.contains($0) })
     }
     var template = try parse(params, name: name)
+    template.hasDefaults = true
     try require(
       JSON.object(template.outline).serialized().count, atMost: maximumOutlineBytes,
       "bytes of parameters, description and runners", at: declared.path)
@@ -67,6 +68,17 @@ extension Template {
     try require(runBytes, atMost: RunSize.maximumBytes, "bytes in the jobs of one run", at: place)
     template.samples = try template.firstJobs(with: defaults, at: given.path)
     return template
+  }
+
+  /// Refuses a parameter through which a trigger-only key could run any command, unless the stored template has it.
+  /// - Parameter path: that of the template in the call.
+  func refuseNewCodeParameters(over present: Template?, at path: String) throws(JSONRPCError) {
+    // ENV is a common name for a stage, and only an interactive shell reads it.
+    let tolerated = ["ENV"] + (present?.parameters ?? []).filter(\.mayChooseCode).map(\.name)
+    guard let found = parameters.first(where: { $0.mayChooseCode && !tolerated.containsExactly($0.name) }) else {
+      return
+    }
+    throw .invalidField("\(path).params.\(found.name)", TemplateParameter.codeRemark)
   }
 
   private var defaultVariables: JSONObject {
@@ -84,7 +96,7 @@ extension Template {
     var jobs: [Job] = []
     for member in all where seen.insert(member.step).inserted {
       let place = Params(JSONObject(), path: path).field(member.step.map { "steps.\($0)" } ?? "job")
-      jobs.append(try Params(member.job, path: place).asJob())
+      jobs.append(try Params(member.job, path: place).asJob(defaults: hasDefaults))
     }
     return jobs
   }

@@ -54,7 +54,7 @@ extension Template {
           "params.id", "is too long: with \".\(member.name)\" it may have \(JobID.maximumBytes) bytes")
       }
       var fields = member.job
-      let job = try Params(fields, path: member.step.map { "steps.\($0)" } ?? "job").asJob()
+      let job = try Params(fields, path: member.step.map { "steps.\($0)" } ?? "job").asJob(defaults: hasDefaults)
       jobs.append(job.reading(from: readable).changingOptions { ($0.runMark, $0.trace) = (mark, trace) })
       // A node of version 0.5.0 must get the same digest for the same run.
       fields["array_size"] = Optional.none

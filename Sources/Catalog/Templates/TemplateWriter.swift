@@ -33,8 +33,14 @@ package struct TemplateWriter: Sendable {
     let warning = try await doubt(about: wanted) { name in
       host.queue(of: name).map { RunnerDefinition(runner: name, queue: $0, overrides: host.catalog[name]) }
     }
+    try wanted.refuseNewCodeParameters(over: directory[wanted.name], at: params.path)
+    var mistakes = JobMistakes(host)
+    for (path, job) in wanted.writtenJobs where JobMistakes.mayConcern(job) {
+      try await mistakes.refuse(job, at: params.field(path), on: nil, replacing: directory[wanted.name]?.payloads ?? [])
+    }
     try host.requireJoined()
-    let body = wanted.body
+    let stored = try await records.adopts(.newDefaults, of: host) ? wanted : wanted.withoutDefaults
+    let body = stored.body
     try await store([wanted.key]) { (_, known, all) throws(JSONRPCError) in
       try schedules.requireIntact(wanted.name, becoming: wanted)
       guard known?.isRemoved == false || all.liveCount(of: .template) < Self.maximumTemplates else {
@@ -45,7 +51,7 @@ package struct TemplateWriter: Sendable {
       try Self.requireRoom(for: [wanted.key: body.count], among: all.all(of: .template))
       return try Self.replacing(known, with: body, access)
     }
-    return (wanted, warning)
+    return (stored, warning)
   }
 
   /// - Returns: the names of the keys that have lost their right to it.
@@ -136,7 +142,9 @@ extension TemplateWriter: DefinitionWriter {
     if let warning { plan.warnings.append(warning) }
     // A template is stored as it was sent, and a file cannot spell all that the API can.
     if let present, present.definition.isSpelling(of: value.definition) { return present }
-    return value
+    if try await records.mayAdopt(.newDefaults, of: host) { return value }
+    let lacking = value.withoutDefaults
+    return present.flatMap { $0.definition.isSpelling(of: lacking.definition) ? $0 : nil } ?? lacking
   }
 
   func checkRoom(for values: [Template]) async throws {
@@ -145,8 +153,12 @@ extension TemplateWriter: DefinitionWriter {
     try Self.requireRoom(for: Dictionary(values.map { ($0.key, $0.body.count) }) { $1 }, among: stored)
   }
 
-  func apply(_ values: [Template], _ access: any CatalogAccess) async throws {
-    let bodies = Dictionary(values.map { ($0.key, $0.body) }) { $1 }
+  func apply(_ wanted: [Template], _ access: any CatalogAccess) async throws {
+    // Of the others, only the owner changes.
+    let values = wanted.filter { directory[$0.name]?.definition.isSpelling(of: $0.definition) != true }
+    if values.isEmpty { return }
+    let adopts = try await records.adopts(.newDefaults, of: host)
+    let bodies = Dictionary(values.map { ($0.key, (adopts ? $0 : $0.withoutDefaults).body) }) { $1 }
     let sizes = bodies.mapValues(\.count)
     try await store(values.map(\.key)) { (subject, known, all) throws(JSONRPCError) in
       // Other calls may have used the room since the plan was made.

@@ -176,7 +176,7 @@ struct AppliedChanges {
       fields["release"] = .none
       return .object(kind.isSingle ? fields : fields.overridden(by: ["name": change["name"] ?? .null]))
     }
-    var params: JSONObject = ["name": call.definitions.fields["name"] ?? .null]
+    var params: JSONObject = ["name": call.definitions.fields["name"] ?? .null, "prune": false]
     params[kind.list] = kind.isSingle ? entries[0] : .array(entries)
     _ = try await call.node.poll("config.apply", .object(params))
   }

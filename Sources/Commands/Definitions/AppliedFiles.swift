@@ -135,11 +135,16 @@ struct AppliedFiles {
           index, entry in
           let (report, path) = origin(of: "\(kind.list)[\(index)]")
           let replaced = ImpliedRetries(report: report, path: path).warnings(about: Self.jobs(in: entry), finder)
-          return finder.about(entry.objectValue ?? [:], of: kind)
+          return report.unanswered(finder.about(entry.objectValue ?? [:], of: kind))
             + replaced.map { "\(kind.noun) \(entry[cell: "name"]): \($0)" }
         }
       }
     }
+  }
+
+  /// Leaves out those of a node's warnings that the files have answered.
+  func unanswered(_ warnings: [String]) -> [String] {
+    (files.first { !$0.report.hasTags } ?? files[0]).report.unanswered(warnings)
   }
 
   /// Returns the job or the steps of a schedule or template, each with its runner.

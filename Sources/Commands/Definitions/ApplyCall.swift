@@ -15,7 +15,7 @@ struct ApplyCall {
     var call = self
     call.options["dry_run"] = .bool(isDryRun)
     // Pruning refuses a busy runner, which says nothing about the other entries.
-    if isDryRun { (call.options["prune"], call.options["disown"]) = (.none, .none) }
+    if isDryRun { (call.options["prune"], call.options["disown"]) = (false, .none) }
     return try await node.outlastingFailover { () async throws(CommandFailure) in
       try await call.send(isServicesOnly: isServicesOnly)
     }
@@ -33,6 +33,15 @@ struct ApplyCall {
       case .rpc(ErrorCode.conflict, _, let data) where data?["owner"] != nil:
         var failure = node.failure(error, calling: "config.apply")
         failure.hints = ["to take it over, add `--adopt \(shellWord(data?["owner"]?.cell ?? ""))`"]
+        throw failure
+      case .rpc(ErrorCode.wrongState, _, let data) where data?["unlisted"] != nil:
+        var failure = node.failure(error, calling: "config.apply")
+        failure.message =
+          "no longer in the file, but would keep running: \(listing(data?["unlisted"]?.strings ?? [], atMost: 20))"
+        failure.hints = [
+          "nothing was changed; pass --prune to delete what is no longer in the file, --disown to keep it without an "
+            + "owner, or --no-prune to leave it as it is"
+        ]
         throw failure
       case .rpc(let code, _, let data) where CommandFailure.isUnknownToNode(code: code, data: data):
         // A name that this program does not know either is a mistake in a file.

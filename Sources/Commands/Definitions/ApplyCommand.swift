@@ -34,7 +34,12 @@ struct ApplyCommand: AsyncParsableCommand {
   var file: [String] = []
   @Flag(help: "Only validate the files, which may also be pipelines. Needs no node or key.") var check = false
   @Flag(name: [.long, .customShort("n")], help: "Print the changes without making them.") var dryRun = false
-  @Flag(help: "Delete what was applied under the file's name and is no longer in it.") var prune = false
+  @Flag(
+    inversion: .prefixedNo,
+    help:
+      "Delete or keep what was applied under the file's name and is no longer in it. (default: keep it, but stop if it is a schedule or service)"
+  )
+  var prune: Bool?
   @Flag(
     help: "Change schedules, templates and webhooks only once the services work, and restore the rest if they fail.")
   var undoOnFailure = false
@@ -50,8 +55,10 @@ struct ApplyCommand: AsyncParsableCommand {
     if schema, !file.isEmpty { throw ValidationError("--schema reads no file; --check validates one") }
     if !schema, file.isEmpty { throw ValidationError("Missing expected argument '--file <file>'") }
     if check, dryRun { throw ValidationError("pass either --check or --dry-run, which also asks a node") }
-    if prune, disown { throw ValidationError("pass either --prune or --disown, not both") }
-    if prune, adopt != nil { throw ValidationError("--adopt cannot be combined with --prune; prune in a second step") }
+    if prune == true, disown { throw ValidationError("pass either --prune or --disown, not both") }
+    if prune == true, adopt != nil {
+      throw ValidationError("--adopt cannot be combined with --prune; prune in a second step")
+    }
     if undoOnFailure, keepOnFailure { throw ValidationError("pass either --undo-on-failure or --keep-on-failure") }
     if undoOnFailure, progress.noWait { throw ValidationError("--undo-on-failure must wait; remove --no-wait") }
   }
@@ -65,8 +72,8 @@ struct ApplyCommand: AsyncParsableCommand {
     }
     let node = try NodeConnection.open(client)
     let uploads = try await CodeUploads(for: &definitions, keyFile: client.secretFile, at: node)
-    var call = ApplyCall(
-      definitions: definitions, node: node, options: ["dry_run": .bool(dryRun), "prune": .bool(prune)])
+    var call = ApplyCall(definitions: definitions, node: node, options: ["dry_run": .bool(dryRun)])
+    if let prune { call.options["prune"] = .bool(prune) }
     if let adopt { call.options["adopt"] = .string(adopt) }
     if disown { call.options["disown"] = true }
     let isStaged = (undoOnFailure || definitions.hasCode) && !dryRun
@@ -112,7 +119,8 @@ struct ApplyCommand: AsyncParsableCommand {
   ///   - isFirst: whether to print a summary even without changes.
   private func show(_ result: JSON, of call: ApplyCall, except earlier: inout [JSON], isFirst: Bool = true) async throws
   {
-    let (warnings, planned) = (result["warnings"]?.elements ?? [], result["changes"]?.elements ?? [])
+    let warnings = call.definitions.unanswered(result["warnings"]?.strings ?? []).map(JSON.string)
+    let planned = result["changes"]?.elements ?? []
     // A dry run is followed by no other call, so it shows what a deployment would defer too.
     let changes = planned.filter { dryRun || $0["deferred"] != true }
     for warning in warnings where !earlier.contains(warning) { StandardStreams.error("warning: \(warning.cell)\n") }
@@ -129,7 +137,6 @@ struct ApplyCommand: AsyncParsableCommand {
       let condition =
         result["deployments"]?.elements.isEmpty == false && isFirst ? "the code is ready" : "the services work"
       await report(changes, deferring: planned.count - changes.count, until: condition)
-      await DefaultTimeouts.report(changes, runners: call.definitions.fields["runners"]?.elements ?? [], on: call.node)
     }
     for change in changes where dryRun && change["restarts"] == true {
       StandardStreams.error("note: this would restart service \(change[cell: "name"]), one copy at a time\n")

@@ -32,6 +32,7 @@ struct DefinitionFile {
     do throws(CommandFailure) { document = try Self.parse(input) } catch {
       throw .usage(error.message, hints: Self.pasteMarks(in: input) + error.hints)
     }
+    report.hasTags = (try? JSON.parse(Array(input.text.utf8))) == nil
     self.kind = kind ?? (document["steps"] == nil ? .definitions : .pipeline)
     // Such keys may hold anchors, or name the schema for an editor.
     let members = document.members.filter { !$0.key.hasPrefix("x-") && $0.key != "$schema" }

@@ -10,7 +10,7 @@ struct FieldTypes {
   private static let numbers = JobField.names(of: .number).union([
     "concurrency", "starts", "factor", "jitter", "for", "count", "retries",
   ])
-  private static let switches = JobField.names(of: .flag).union(["allow_private", "worker", "sequential"])
+  private static let switches = JobField.names(of: .flag).union(["allow_private", "worker", "sequential", "failover"])
   private static let booleans = ["true": true, "yes": true, "on": true, "false": false, "no": false, "off": false]
   /// The fields whose keys are the user's names, and whose values may be any text.
   private static let namings = JobField.names(of: .names).union(["params"]).subtracting(["resources"])
@@ -35,7 +35,7 @@ struct FieldTypes {
 
   func json(_ value: YAMLValue, field: String) -> JSON {
     switch value {
-    case .scalar(let text, _):
+    case .scalar(let text, _), .literal(let text):
       if Self.switches.contains(field), let isOn = Self.booleans[text.lowercased()] { return .bool(isOn) }
       guard Self.numbers.contains(field) || field.hasSuffix("seconds") else { return .string(text) }
       if let whole = Int64(text) { return .int(whole) }

@@ -144,7 +144,7 @@ extension FileSection {
 
   static let runner = FileSection(
     "runner",
-    ["name", "queue", "node", "concurrency", "workers", "on_node_loss"].map { FileKey($0) }
+    ["name", "queue", "concurrency", "workers", "on_node_loss"].map { FileKey($0) }
       + jobKeys(["max_attempts", "retry_on", "backoff"]) + [
         FileKey("executors", "", .commas), FileKey("default_timeout_seconds", "default_timeout", .duration),
         FileKey("lease_seconds", "lease", .duration), FileKey("rate", "rate rate_limit", .rate),
@@ -153,6 +153,8 @@ extension FileSection {
         FileKey("max_resources", "max_resources max_resource", .pairs), FileKey("code", "", .code),
       ] + jobKeys(RunnerVariables.fields),
     advice: [
+      "node":
+        "write require: node=NAME to run its jobs only there, or prefer: node=NAME to let them move if it is down",
       "timeout": "write default_timeout", "parallel parallelism slots max_concurrency": "write concurrency: N",
       "from prepare before_update": "move it into code: {…}", "directory source": "write code: {from: DIRECTORY}",
     ])
@@ -162,7 +164,7 @@ extension FileSection {
     [
       FileKey("from"), FileKey("include", "", .list), FileKey("exclude", "", .list), FileKey("id"),
       FileKey("prepare", "", .command), FileKey("before_update", "", .command), FileKey("executor"),
-      FileKey("timeout", "", .duration),
+      FileKey("timeout", "", .duration), FileKey("strict"),
     ] + jobKeys(RunnerVariables.fields),
     advice: [
       "path directory source context": "write from: DIRECTORY", "build install setup": "write prepare: COMMAND",
@@ -232,7 +234,8 @@ extension FileSection {
   static let service = FileSection(
     "service",
     [FileKey("name")] + jobKeys(JobField.all.map(\.name).filter(Service.fields.contains)) + [
-      FileKey("nodes"), FileKey("node"), FileKey("count", "count replicas numprocs"), FileKey("worker"),
+      FileKey("nodes"), FileKey("node"), FileKey("failover"), FileKey("count", "count replicas numprocs"),
+      FileKey("worker"),
       FileKey("worker_runners", "worker_runners worker_runner", .list),
       FileKey("stop_signal", "stop_signal stopsignal"),
       FileKey("stop_target"), FileKey("stop_grace", "stop_grace stop_grace_period stopwaitsecs", .duration),

@@ -1,4 +1,5 @@
 import ExactText
+import Supervisor
 import Terminal
 
 /// The errors of one YAML file, and where each of the API's fields was written in it.
@@ -17,11 +18,19 @@ final class FileReport {
   /// Follow the errors, if there are any.
   var hints: [String] = []
 
+  /// False for JSON, which programs write, and in which text cannot be tagged as meant literally.
+  var hasTags = true
+
   private static let maximumShown = 100
 
   init(name: String) { self.name = name }
 
   var isEmpty: Bool { errors.isEmpty }
+
+  /// Leaves out the warnings about text that such a file can only have with a tag.
+  func unanswered(_ warnings: [String]) -> [String] {
+    hasTags ? warnings.filter { !ForeignExpression.isExplained(by: $0) } : warnings
+  }
 
   func note(_ field: String, at place: Place) { places[ExactText(field)] = place }
 

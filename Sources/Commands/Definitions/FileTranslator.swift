@@ -112,6 +112,12 @@ struct FileTranslator {
       let fields = object(setting.value.members, .code, path: Self.join(path, setting.field), at: setting.place)
       return [(setting.field, setting.value.text.map { ["from": .string($0)] } ?? .object(fields))]
     }
+    if report.hasTags,
+      let (path, remark) = UnevaluatedText.fault(
+        in: setting.value, of: setting.key, field: Self.lastName(of: setting.key))
+    {
+      report.add(Place(path: setting.place.path + path, line: setting.place.line), remark)
+    }
     do throws(CommandFailure) {
       let value = try convert(setting.value, for: setting.key)
       guard setting.key.shape == .retries else { return [(setting.field, value)] }

@@ -41,7 +41,7 @@ struct SlurmScript {
     }
     let isLoginShell = script.prefix { $0 != "\n" }.split(separator: " ").contains { $0 == "-l" || $0 == "--login" }
     if loadsModules, !isLoginShell, !directives.isEmpty || !uses.isEmpty {
-      uses.append(("module", "needs #!/bin/bash -l as the first line; pass --strict to stop if it fails"))
+      uses.append(("module", "needs #!/bin/bash -l as the first line, and set -e to stop if it fails"))
     }
   }
 

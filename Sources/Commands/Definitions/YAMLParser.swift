@@ -5,6 +5,8 @@ import Terminal
 /// A YAML value whose scalars have no type yet.
 enum YAMLValue: Sendable {
   case scalar(String, isPlain: Bool)
+  /// Text with the tag `!!str`, which its author means as it is.
+  case literal(String)
   case list([YAMLValue])
   case mapping([Member])
 
@@ -12,7 +14,13 @@ enum YAMLValue: Sendable {
 
   static let nulls: Set = ["", "~", "null", "Null", "NULL"]
 
-  var text: String? { if case .scalar(let text, _) = self { text } else { nil } }
+  var text: String? {
+    switch self {
+    case .scalar(let text, _), .literal(let text): text
+    case .list, .mapping: nil
+    }
+  }
+
   var elements: [YAMLValue] { if case .list(let elements) = self { elements } else { [] } }
   var members: [Member] { if case .mapping(let members) = self { members } else { [] } }
 
@@ -64,9 +72,14 @@ struct YAMLParser {
 
   private func problem(_ message: String) -> CommandFailure { .usage("\(name): line \(line): \(message)") }
 
-  private mutating func warn(_ message: String?, at given: Int? = nil) {
+  private mutating func report(_ mistake: YAMLMistake?, at given: Int? = nil) throws(CommandFailure) {
     let line = given ?? line
-    if let message, warnings.count < Self.maximumWarnings { warnings.append("\(name): line \(line): \(message)") }
+    switch mistake {
+    case .certain(let text): throw .usage("\(name): line \(line): \(text)")
+    case .possible(let text) where warnings.count < Self.maximumWarnings:
+      warnings.append("\(name): line \(line): \(text)")
+    default: break
+    }
   }
 
   private mutating func nextEvent() throws(CommandFailure) -> yaml_event_t {
@@ -121,9 +134,8 @@ struct YAMLParser {
       try check(tag: event.data.sequence_start.tag, is: "seq")
       var elements: [YAMLValue] = []
       while let element = try next(depth: depth + 1) { elements.append(element) }
-      if event.data.sequence_start.style == YAML_BLOCK_SEQUENCE_STYLE {
-        warn(YAMLMistake.warning(aboutBlockList: elements, of: key), at: event.start_mark.line + 1)
-      }
+      let isBlock = event.data.sequence_start.style == YAML_BLOCK_SEQUENCE_STYLE
+      try report(.about(list: elements, isBlock: isBlock, of: key), at: event.start_mark.line + 1)
       value = .list(elements)
       anchor = event.data.sequence_start.anchor
     case YAML_MAPPING_START_EVENT:
@@ -143,17 +155,17 @@ struct YAMLParser {
     var followsLoneKey = false
     var previous: (key: String, text: String)?
     while let first = try next(depth: depth) {
-      guard case .scalar(let key, let isPlain) = first else { throw problem("a key must be text") }
+      guard let key = first.text else { throw problem("a key must be text") }
       guard keys.insert(ExactText(key)).inserted else { throw problem("duplicate key \(quoted(key))") }
       let keyLine = line
       // The events of `{a}` and `{a: }` are the same.
       let isLone = parser.pointee.state == YAML_PARSE_FLOW_MAPPING_EMPTY_VALUE_STATE
-      if isLone, !followsLoneKey { warn(YAMLMistake.warning(aboutLone: key, after: previous, in: parent)) }
+      if isLone, !followsLoneKey { try report(.about(loneKey: key, after: previous, in: parent)) }
       followsLoneKey = isLone
       guard let value = try next(depth: depth, key: key) else { throw problem("\(quoted(key)) has no value") }
       previous = if case .scalar(let text, true) = value { (key, text) } else { nil }
-      warn(YAMLMistake.warning(about: key, unquoted: previous?.text, in: parent))
-      guard isPlain, key == "<<" else {
+      try report(.about(key: key, unquoted: previous?.text, in: parent))
+      guard case .scalar("<<", true) = first else {
         members.append((key, value, keyLine))
         continue
       }
@@ -181,7 +193,7 @@ struct YAMLParser {
       fits = true
     }
     guard fits else { throw problem("\(quoted(text)) is not a valid !!\(kind)") }
-    return .scalar(kind == "null" ? "" : text, isPlain: kind == "null")
+    return kind == "str" ? .literal(text) : .scalar(kind == "null" ? "" : text, isPlain: kind == "null")
   }
 
   /// Ignoring tags would turn the command `! grep …` into `grep …`.
@@ -198,7 +210,7 @@ struct YAMLParser {
 
   private static func height(of value: YAMLValue) -> Int {
     switch value {
-    case .scalar: 0
+    case .scalar, .literal: 0
     case .list(let elements): 1 + elements.reduce(0) { max($0, height(of: $1)) }
     case .mapping(let members): 1 + members.reduce(0) { max($0, height(of: $1.value)) }
     }

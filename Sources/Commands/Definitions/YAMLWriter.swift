@@ -7,9 +7,11 @@ enum YAMLWriter {
 
   static func text(of object: JSONObject) -> String { lines(of: object).map { $0 + "\n" }.joined() }
 
-  private static func lines(of object: JSONObject) -> [String] {
+  /// - Parameter isData: whether the object is below one of `UnevaluatedText.dataKeys`.
+  private static func lines(of object: JSONObject, isData: Bool = false) -> [String] {
     object.members.flatMap { key, value -> [String] in
-      let (name, (head, body)) = (scalar(key, inFlow: true), parts(of: value))
+      let name = scalar(key, inFlow: true)
+      let (head, body) = parts(of: value, isData: isData || UnevaluatedText.dataKeys.contains(key))
       let start = name.utf8.count > longestSimpleKey ? "? \(name)" : nil
       return (start.map { [$0] } ?? []) + ["\(start == nil ? name : ""):\(head.isEmpty ? "" : " \(head)")"]
         + body.map { $0.isEmpty ? "" : "  " + $0 }
@@ -17,20 +19,27 @@ enum YAMLWriter {
   }
 
   /// Returns what follows a key on its line, and the lines below it.
-  private static func parts(of value: JSON) -> (head: String, body: [String]) {
+  private static func parts(of value: JSON, isData: Bool) -> (head: String, body: [String]) {
     switch value {
-    case .object(let object) where !object.isEmpty: ("", lines(of: object))
-    case .string(let text): block(text) ?? (scalar(text, inFlow: false), [])
-    default: (flow(value), [])
+    case .object(let object) where !object.isEmpty: return ("", lines(of: object, isData: isData))
+    case .string(let text):
+      let (head, body) = block(text) ?? (scalar(text, inFlow: false), [])
+      return (tag(for: text, isData: isData) + head, body)
+    default: return (flow(value, isData: isData), [])
     }
   }
 
-  private static func flow(_ value: JSON) -> String {
+  /// What must precede a value.
+  static func tag(for text: String, isData: Bool) -> String {
+    UnevaluatedText.needsTag(text, isData: isData) ? "!!str " : ""
+  }
+
+  private static func flow(_ value: JSON, isData: Bool) -> String {
     switch value {
-    case .string(let text): scalar(text, inFlow: true)
-    case .array(let elements): "[\(elements.map(flow).joined(separator: ", "))]"
+    case .string(let text): tag(for: text, isData: isData) + scalar(text, inFlow: true)
+    case .array(let elements): "[\(elements.map { flow($0, isData: isData) }.joined(separator: ", "))]"
     case .object(let object):
-      "{\(object.members.map { "\(scalar($0.key, inFlow: true)): \(flow($0.value))" }.joined(separator: ", "))}"
+      "{\(object.members.map { "\(scalar($0.key, inFlow: true)): \(flow($0.value, isData: isData))" }.joined(separator: ", "))}"
     case .double(let number): Int64(exactly: number).map { "\($0)" } ?? "\(number)"
     default: value.text
     }

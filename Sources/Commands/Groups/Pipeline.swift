@@ -73,9 +73,9 @@ struct Pipeline {
       stepDefaults.fill(&steps[index].fields, at: "steps.\(steps[index].name)", below: given)
     }
     let variables = (template.fields["env_vars"]?.objectValue?.keys ?? []) + stepDefaults.variables.keys
-    let isStrict = options.flags.strict ?? file.fields["strict"]?.boolValue ?? false
+    let isStrict = options.flags.strict ?? file.fields["strict"]?.boolValue
     for var step in steps {
-      if isStrict { step.fields.inheritStrict(executor: options.flags.executor) }
+      step.fields.inherit(strict: isStrict, executor: options.flags.executor)
       guard let runner = step.fields["runner"] ?? common else {
         throw .usage(
           file.report.describe("steps.\(step.name)", ": no runner; set runner in the file, or pass --runner"),
@@ -150,10 +150,12 @@ struct Pipeline {
     var steps = self.steps
     for index in steps.indices {
       stepDefaults.fill(&steps[index].fields, at: "steps.\(steps[index].name)")
-      if file.fields["strict"] == .bool(true) { steps[index].fields.inheritStrict() }
+      steps[index].fields.inherit(strict: file.fields["strict"]?.boolValue)
     }
     warn(SettingWarnings().about(.pipeline(steps), variables: stepDefaults.variables.keys))
   }
 
-  private func warn(_ warnings: [String]) { StandardStreams.warn(warnings.map { "\(file.name): \($0)" }) }
+  private func warn(_ warnings: [String]) {
+    StandardStreams.warn(file.report.unanswered(warnings).map { "\(file.name): \($0)" })
+  }
 }

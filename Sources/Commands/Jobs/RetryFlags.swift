@@ -10,12 +10,14 @@ struct RetryFlags: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "The maximum number of attempts per job, including the first. Failures are retried only with --retry-on.",
+      "The maximum number of attempts per job, including the first. Above 1, it needs --retry-on, here or on the runner.",
       valueName: "number"))
   var maxAttempts: Int?
 
   @Option(
-    help: ArgumentHelp("Retry after these outcomes: failed, timeout, signal, or exit statuses.", valueName: "outcome,…")
+    help: ArgumentHelp(
+      "Retry after these outcomes: failed, timeout, signal, or exit statuses. Empty: only after a lost node.",
+      valueName: "outcome,…")
   )
   var retryOn: String?
 

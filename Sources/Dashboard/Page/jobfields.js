@@ -47,7 +47,7 @@ function controls(job, runners, timing) {
     field("Executor", h("input", {name: "executor", required: true, list: "executors", value: job.executor ?? "shell"})),
     h("datalist", {id: "executors"}, ["shell", "python", "echo"].map(value => h("option", {value}))),
     field("Payload", h("textarea", {name: "payload", rows: 8, spellcheck: "false"}, job.payload ?? "")),
-    h("label", {}, h("input", {type: "checkbox", name: "strict", checked: job.strict === true}),
+    h("label", {}, h("input", {type: "checkbox", name: "strict", checked: job.strict !== false}),
       " Strict: fail a shell script at its first failed command"),
     h("fieldset", {name: "env_vars"}, h("legend", {}, "Environment"), variables,
       h("button", {type: "button", onclick: () => addVariable().firstChild.focus()}, "Add a variable")),
@@ -75,8 +75,15 @@ export function readJob(data, original) {
   return {
     ...Object.fromEntries(TEXTS.map(name => [name, data.get(name)])),
     timeout: Number(data.get("timeout")), env_vars: Object.fromEntries(variables), ...readOptions(data),
+    ...readStrict(data, original),
     ...Object.fromEntries(data.getAll("kept").map(name => [name, original[name]])),
   };
+}
+
+/** The box is checked by default. A stated true is kept, because it also applies to a script with a `#!` line. */
+function readStrict(data, original) {
+  if (data.get("executor") !== "shell") return {};
+  return !data.has("strict") ? {strict: false} : original.strict ? {strict: true} : {};
 }
 
 /** Has `send` called when a form is sent; it can be sent again only after an error. */

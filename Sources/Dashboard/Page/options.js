@@ -45,7 +45,7 @@ export const timeFields = ({run_at: from, start_before: end}) => [
 /** What the fields above say, for the API; what is empty is left out. */
 export function readOptions(data) {
   const options = {
-    ...readNeeds(data), strict: data.has("strict"),
+    ...readNeeds(data),
     priority: Number(data.get("priority")), max_attempts: Number(data.get("max_attempts")),
     retry_on: data.get("retry_on") && readConditions(data.get("retry_on")),
     run_at: data.get("run_at") && new Date(data.get("run_at")).toISOString(),

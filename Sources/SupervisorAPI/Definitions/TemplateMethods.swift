@@ -11,7 +11,8 @@ extension SupervisorAPI {
         try grant.refuseWorkerService()
         let (template, warning) = try await mapCatalogErrors { try await writers.templates.set(params, grant) }
         return await describe(
-          template: template, warnings: SettingWarnings().about(template) + (warning.map { [$0] } ?? []))
+          template: template,
+          warnings: SettingWarnings().about(template) + [template.orderWarning, warning].compactMap(\.self))
       },
       "template.delete": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call, fields: ["secret", "name"])

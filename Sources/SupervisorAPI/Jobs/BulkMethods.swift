@@ -26,6 +26,7 @@ extension SupervisorAPI {
         // The index and the fields of each of `jobs`.
         var origins: [(index: Int, fields: Params)] = []
         var pacer = Pacer(on: registry.loop)
+        var mistakes = JobMistakes(registry)
         for (index, element) in elements.enumerated() {
           await pacer.pace()
           do throws(JSONRPCError) {
@@ -34,8 +35,10 @@ extension SupervisorAPI {
             }
             let fields = Params(
               object.withJobDefaults(caller: grant.caller?.rawValue), path: params.field("jobs[\(index)]"))
-            let job = try fields.asJob().traced(by: call.trace).reading(from: grant.runners)
+            let job = try fields.asJob(defaults: true).traced(by: call.trace).reading(from: grant.runners)
             try authorize(job, grant)
+            try SubmittedFields.refuseUnknown(in: fields)
+            if JobMistakes.mayConcern(job) { try await mistakes.refuse(job, at: fields.path) }
             jobs.append(job)
             origins.append((index, fields))
           } catch {
@@ -56,6 +59,7 @@ extension SupervisorAPI {
           audit?.refusedInPart("jobs.submit", params, call, authenticator)
         }
         try authenticator.countCall(creating: jobs)
+        jobs = try await adoptingDefaults(jobs, isDryRun: isDryRun)
         let (accepted, areAllValid) = (jobs, jobs.count == elements.count)
         let errors: [SupervisorError?] = await submitting(by: grant, call) {
           if isDryRun { return await registry.submissions.rehearse(accepted, without: deleted) }

@@ -71,7 +71,7 @@ def test_create_update_and_prune(node):
 
     assert 'under the name "shop"' in refusal(node, SHOP.replace("shop", "other"))
     assert apply(node, "name: other", "--prune").stdout == "no changes\n"
-    assert apply(node, "name: shop").stderr.count("no longer in the file") == 2
+    assert apply(node, "name: shop", "--no-prune").stderr.count("no longer in the file") == 2
     node.call("schedule.create", **schedule("manual", "no"))
     assert '"manual" uses it' in refusal(node, "name: shop", "--prune")
     node.call("schedule.delete", name="manual")
@@ -160,7 +160,7 @@ MAILTO=ops
     assert "--system" in node.cli(*command, check=False).stderr
     done = node.cli(*command, "--system", check=False)
     assert done.returncode == 1
-    assert [line.split(": ")[1] for line in done.stderr.splitlines()[2:-1]] == [f"line {n}" for n in range(8, 12)]
+    assert [line.split(": ")[1] for line in done.stderr.splitlines()[1:-1]] == [f"line {n}" for n in range(8, 12)]
     assert "applied 3 changes" in apply(node, done.stdout).stdout
     assert node.call("runner.get", name="crontab")["default_timeout_seconds"] == 0
     for name, zone, output in [
@@ -172,39 +172,58 @@ MAILTO=ops
         assert node.call("job.result", job_id=node.call("schedule.trigger", name=name)) == {"success": output}
 
 
-def test_background_commands_of_a_crontab_finish(node):
-    (node.sandbox.path / "table").write_text("""HOME=/
-@yearly sleep 0.2 && echo late 2>&1 &
-@yearly (sleep 1 &)
-SHELL=/bin/bash
-@yearly sleep 0.2 && echo late & true
-@yearly echo 'late&(&)' | cut -d'&' -f1
-@yearly (sleep 1 & true)
-@yearly sleep 1 & exec true
-@yearly sh -c 'sleep 1 &'
-@yearly flock lock -c 'sleep 1 &'
-@yearly su -c 'sleep 1 &' nobody
-@yearly /bin/sh -c 'sleep 1 & true'
-@yearly sh -c "sleep 1 &>/dev/null"
-@yearly sh -c 'echo late & wait'
-@yearly bash -c 'echo "a&b" &>/dev/null; echo late'
-""")
-    done = node.cli("schedule", "import-crontab", "table", "--name", "bg", "--time-zone", "UTC", check=False)
-    refused = [number for number in range(16) if f"line {number}: a job kills the background" in done.stderr]
-    assert refused == [3, 7, 8, 9, 10, 11, 12, 13]
+def imported_outputs(node, name, table):
+    (node.sandbox.path / "table").write_text(table)
+    done = node.cli("schedule", "import-crontab", "table", "--name", name, "--time-zone", "UTC")
     apply(node, done.stdout)
-    names = ["bg-sleep-e05c4c", "bg-sleep-1f4e47", "bg-echo-4d44aa", "bg-sh-9dcb0a", "bg-bash-94d204"]
-    assert schedule_names(done.stdout) == names
-    for name in names:
-        assert node.call("job.result", job_id=node.call("schedule.trigger", name=name)) == {"success": "late\n"}
-    assert "note: unlike cron" in done.stderr and "wait_for" not in done.stdout
+    ids = [node.call("schedule.trigger", name=each) for each in schedule_names(done.stdout)]
+    return [node.call("job.result", job_id=each) for each in ids]
 
-    (node.sandbox.path / "table").write_text("HOME=/\n@yearly sh -c '(sleep 0.3; echo late) &'\n")
-    done = node.cli("schedule", "import-crontab", "table", "--name", "all", "--time-zone", "UTC", "--wait-for", "all")
-    assert "note:" not in done.stderr
-    apply(node, done.stdout)
-    [name] = schedule_names(done.stdout)
-    assert node.call("job.result", job_id=node.call("schedule.trigger", name=name)) == {"success": "late\n"}
+
+def test_background_commands_of_a_crontab_finish(node):
+    table = """HOME=/
+@yearly sleep 0.2 && echo late 2>&1 &
+@yearly (sleep 0.2 && echo late &)
+@yearly sh -c '(sleep 0.3; echo late) &'
+SHELL=/bin/bash
+@yearly sleep 0.2 && echo late & exec true
+@yearly echo 'late&(&)' | cut -d'&' -f1
+"""
+    assert imported_outputs(node, "bg", table) == [{"success": "late\n"}] * 5
+
+
+def test_a_crontab_has_the_shell_and_the_backslashes_of_cron(node):
+    lines = {
+        r"printf '\%s\n' 'a\\s' 'b\s' 'c\\\%'": "a\\s\nb\\s\nc\\%\n",
+        r"cat%one\\s%two\\%": "one\\\\s\ntwo\\%\n",
+        "false | cat; false; [ /proc/$$/exe -ef /bin/sh ] && echo in sh": "in sh\n",
+        'echo "$DAY"': "$(date)\n",
+    }
+    table = "HOME=/\nDAY=$(date)\n" + "".join(f"@yearly {line}\n" for line in lines)
+    assert imported_outputs(node, "plain", table) == [{"success": output} for output in lines.values()]
+
+
+def test_a_renamed_schedule_or_service_needs_a_choice(node):
+    def file(name):
+        entries = {"schedules": [schedule(name, "fixed")], "services": [{"name": name, "payload": "x", "count": 0}]}
+        return {"name": "renamed", **entries}
+
+    def names():
+        return [entry["name"] for entry in node.call("schedule.list") if entry["name"].startswith("name-")]
+
+    apply(node, file("name-1"))
+    for flags in [], ["--dry-run"], ["--undo-on-failure"]:
+        message = refusal(node, file("name-2"), *flags)
+        assert all(text in message for text in ("schedule name-1, service name-1", "--prune", "--disown", "--no-prune"))
+    error = node.respond("config.apply", file("name-2"))["error"]
+    assert (error["code"], error["data"]["unlisted"]) == (-32003, ["schedule name-1", "service name-1"])
+    assert names() == ["name-1"]
+    apply(node, file("name-2"), "--no-prune")
+    assert names() == ["name-1", "name-2"]
+    apply(node, file("name-3"), "--prune")
+    assert names() == ["name-3"]
+    apply(node, file("name-4"), "--disown")
+    assert apply(node, file("name-4")).stdout == "no changes\n" and names() == ["name-3", "name-4"]
 
 
 def test_every_runner_option_has_the_short_name(node):

@@ -495,14 +495,17 @@ def test_a_restart_shows_a_failed_check_and_outlasts_the_connection(page, node):
     page.load()
 
 
-def test_a_new_job_takes_its_needs_and_strict(page, node):
+@pytest.mark.parametrize("is_strict", [True, False])
+def test_a_new_job_takes_its_needs_and_strict(page, node, is_strict):
     page.go("#/new")
-    page.fill(id="careful", payload="echo $HERO_CPUS $PWD >&2; false; true", resources="cpus=1", directory="/usr")
+    name = f"careful-{is_strict}"
+    page.fill(id=name, payload="echo $HERO_CPUS $PWD >&2; false; exit 2", resources="cpus=1", directory="/usr")
     page.find("//select[@name='runner']/option[.='default']").choose()
-    page.find("//input[@name='strict']").click()
+    if not is_strict:
+        page.find("//input[@name='strict']").click()
     page.click("Run")
-    page.sees("exit status 1: 1 /usr")
-    assert node.call("job.get", job_id="careful")["strict"]
+    page.sees(f"exit status {1 if is_strict else 2}", "1 /usr")
+    assert node.call("job.get", job_id=name).get("strict", True) == is_strict
 
 
 def retry_all(page, query):

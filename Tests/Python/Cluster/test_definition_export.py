@@ -63,6 +63,8 @@ AWKWARD = [
     "\n\n",
     "a\n b\n",
     "$HOME",
+    "$(date)",
+    "${{ secrets.X }}",
     "timeout",
     "seconds",
 ]
@@ -112,7 +114,7 @@ class Definitions:
     def job(self, **more):
         limit = {"key": self.text()} | self.some(concurrency=self.pick([1, 2, 10000]), rate=self.rate())
         unique = {"key": self.text()} | self.some(**{"for": self.seconds(), "while": ["queued"]})
-        return {"payload": f"{self.pick(['', ' '])}echo {self.text()}"} | self.some(
+        job = {"payload": f"{self.pick(['', ' '])}echo {self.text()}"} | self.some(
             timeout=self.seconds(),
             priority=self.pick([-5, 0]),
             strict=self.pick([True, False]),
@@ -127,6 +129,7 @@ class Definitions:
             **self.program(),
             **more,
         )
+        return {"retry_on": []} | job if "max_attempts" in job else job
 
     def runner(self, name):
         return {"name": name} | self.some(
@@ -188,12 +191,15 @@ class Definitions:
             interval=self.seconds(), timeout=self.seconds(), start_period=0
         )
         mode = self.pick([{}, {"nodes": "all"}, {"node": "n1"}, {"worker": True, "worker_runners": ["no"]}])
+        if not mode:
+            mode = self.some(failover=True)
         return (
             {"name": name, "payload": f"echo {self.text()}", "count": 0}
             | mode
             | self.some(
                 runner="fixed",
                 executor="python",
+                strict=False,
                 stop_signal="INT",
                 stop_target="main",
                 stop_grace=self.seconds(),

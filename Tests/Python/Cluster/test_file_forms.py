@@ -77,9 +77,10 @@ COMMANDS = {
                 "check-timeout": "2",
                 "check-start-period": "1m",
                 "healthy-after": "4s",
-            }
+            },
+            {"file": "script.sh", "count": "0", "directory": "/srv", "failover": True, "strict": True},
         ],
-        {"pin", "no-worker", "no-wait"},
+        {"pin", "no-worker", "no-wait", "no-failover", "no-strict"},
     ),
     "runner register": (
         "runners",
@@ -136,6 +137,7 @@ NO_STEP_KEYS = {
     "context",
     "context-id",
     "must-exist",
+    "allow-partial",
     "each-line",
     "each-file",
     "each-node",
@@ -262,12 +264,28 @@ def test_a_step_and_the_command_line_override_the_defaults(node):
     assert (b["after"], b["max_attempts"], b["retry_on"]) == (["over.a"], 3, ["failed", "timeout", "signal"])
 
 
-def test_steps_in_a_list_run_in_order_unless_they_have_their_own(node):
-    text = "name: CI\nsequential: false\nsteps:\n- {name: a, run: x}\n- {name: end, run: x, always: true}\n"
+def test_steps_run_in_order_unless_only_their_dependencies_count(node):
+    text = "name: CI\nsteps:\n- {name: a, run: x}\n- {name: end, run: x, always: true}\n"
     text += "- {name: b, run: x}\n- {name: c, run: x"
-    for run, own, expected in ("seq", "", [None, ["seq.a"], ["seq.b"]]), ("dag", ", needs: a", [None, None, ["dag.a"]]):
-        assert "warning" not in node.cli("submit", "--id", run, "--pipeline", write(node, f"{text}{own}}}")).stderr
+    for run, rest, expected in [
+        ("seq", "}", [None, ["seq.a"], ["seq.b"]]),
+        ("both", ", needs: a}", [None, ["both.a"], ["both.a", "both.b"]]),
+        ("dag", ", needs: a}\nsequential: false", [None, None, ["dag.a"]]),
+    ]:
+        assert "warning" not in node.cli("submit", "--id", run, "--pipeline", write(node, text + rest)).stderr
         assert [node.call("job.get", job_id=f"{run}.{name}").get("after") for name in "abc"] == expected
+
+
+def test_steps_inherit_the_old_shell_and_ending(node):
+    steps = "strict: false, wait_for: main, steps: {a: {run: 'false; true'}, b: {run: 'false; true', strict: true}}"
+    node.cli("apply", "-f", write(node, f"name: lenient\ntemplates: {{lenient: {{{steps}}}}}"))
+    for run, source in ("filed", ["--pipeline", write(node, f"{{{steps}}}")]), ("stored", ["--template", "lenient"]):
+        assert node.cli("run", "--id", run, *source, check=False).returncode == 1
+        jobs = [node.call("job.get", job_id=f"{run}.{name}") for name in "ab"]
+        assert [(job["strict"], job["wait_for"], job["status"]) for job in jobs] == [
+            (False, "main", "completed"),
+            (True, "main", "failed"),
+        ]
 
 
 MISTAKES = """name: shop
@@ -438,10 +456,10 @@ def test_a_missing_runner_is_found_by_the_node_and_located(node):
 @pytest.mark.parametrize(
     "text, expected",
     [
-        ("name: w\nrunners: {w: {}}\nschedules: {w: {every: 1d, runner: w, cmd: x, max_attempts: 3}}", "retries: 2"),
+        ("name: w\nrunners: {w: {}}\nschedules: {w: {every: 1d, runner: w, cmd: x, backoff: 3}}", "add retries"),
         ("name: w\nschedules: {w: {cron: 0 9 1 1 *, command: x}}", "09:00 is 18:00 local time"),
         ("name: w\nservices: {w: {command: sh script.sh, count: 0}}", "script.sh will not be found"),
-        ("steps: {a: {command: 'true'}, b: {command: 'true'}}", "they start together"),
+        ("steps: {a: {command: 'true', env: {A: $HOME}}}", "$HOME is not expanded"),
     ],
 )
 def test_a_check_warns_as_the_real_command_does(node, monkeypatch, text, expected):
@@ -449,7 +467,7 @@ def test_a_check_warns_as_the_real_command_does(node, monkeypatch, text, expecte
     done = check(write(node, text), cwd=node.sandbox.path)
     command = ["job", "submit", "--pipeline"] if text.startswith("steps") else ["apply", "--dry-run", "-f"]
     assert done.returncode == 0 and done.stderr.count("warning: ") == 1 and expected in done.stderr
-    assert re.split("context: |note: .* without a timeout", node.cli(*command, "hero.yaml").stderr)[0] == done.stderr
+    assert node.cli(*command, "hero.yaml").stderr.partition("context: ")[0] == done.stderr
 
 
 def test_a_check_reads_no_secret(node):

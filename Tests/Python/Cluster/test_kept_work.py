@@ -56,7 +56,7 @@ def test_resume_keeps_what_a_change_cannot_affect(node, kind):
     steps.set("merge", after=["part"])
     assert steps.run("--id", kind)[0].returncode == 1
     gate.touch()
-    steps.set("part", script, array="1-2", timeout=900, priority=3, max_attempts=2, limit={"key": "k"})
+    steps.set("part", script, array="1-2", timeout=900, priority=3, max_attempts=2, retry_on=[], limit={"key": "k"})
     done, executed = steps.run("--resume", kind)
     assert (done.returncode, executed) == (0, ["merge", "part2"]), done.stderr
     assert node.call("job.get", job_id=f"{kind}.part.2")["timeout"] == 900

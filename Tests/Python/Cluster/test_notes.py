@@ -77,7 +77,7 @@ UPDATES = [
     (
         "hero runner register NAME",
         "hero runner register NAME --default-timeout 1m",
-        ["default_timeout_seconds: 300 -> 60"],
+        ["default_timeout_seconds: 86400 -> 60"],
     ),
     ("hero runner register NAME", "hero runner set NAME --reset", []),
     ("hero runner defaults --concurrency 1", "hero runner defaults --reset", ["concurrency: 1 -> not set"]),
@@ -143,9 +143,10 @@ def test_a_schedule_without_its_secret_says_so(node):
 CRON = "hero schedule create NAME --cron @yearly"
 NEW_YORK = "TZ=EST5 hero schedule create NAME true --cron"
 WARNINGS = [
-    ("hero job run --max-attempts 5 true", "use --retries 4"),
+    ("hero runner register NAME --workers remote; hero job create -r NAME --max-attempts 5 true", "use --retries 4"),
     ("hero job create --backoff 30s true", "--backoff retries no failed job"),
-    ("hero job submit --array 1-3 --max-attempts 2 true", "use --retries 1"),
+    ("hero job submit --array 1-3 --backoff 2 true", "add --retries"),
+    ("hero job create --env 'DAY=$(date +%F)' true", "$(…) is not evaluated"),
     ("hero job create -r once --retry-on failed true", "allows one attempt"),
     ("hero job create -r retrying --max-attempts 5 --backoff 1s true", None),
     ("hero job create --max-attempts 1 true; hero job create --retry-on 75 true", None),
@@ -158,13 +159,12 @@ WARNINGS = [
     ("hero job create 'A=1 true'; hero job create 'A=$(date)'; hero job create -e echo A=1", None),
     ("hero job create --env 'PATH=/opt:$PATH' true", "$PATH is not expanded"),
     ("hero job create --env 'A=pa$SS' --env 'B=$2b$10$AB' --env 'C=$5' true", None),
-    (f"{CRON} --max-attempts 3 true", "use --retries 2"),
-    (f"{CRON} --max-attempts 3 true 2>/dev/null; hero schedule update NAME --jitter 1", None),
+    (f"{CRON} --backoff 3 true", "add --retries"),
+    (f"{CRON} --backoff 3 true 2>/dev/null; hero schedule update NAME --jitter 1", None),
     (f"{CRON} true; hero schedule update NAME '0 4 * * *'", "is a cron expression"),
     (f"{CRON} ./hello.sh", "./hello.sh will not be found"),
     (f"{CRON} 'sh hello.sh'", "hello.sh will not be found"),
     (f"{CRON} --directory /srv ./hello.sh; hero schedule update NAME --unset directory 'cd /srv; ./hello.sh'", None),
-    (f"{CRON} --strict 'echo \"a\\tb\"'", "use printf"),
     (f"{NEW_YORK} '0 9 * * *'", "09:00 is 04:00 local time; choose a zone with --time-zone"),
     (f"{NEW_YORK} '0 9 * * *' --time-zone UTC", None),
     (f"{NEW_YORK} 'CRON_TZ=UTC 0 9 * * *'", None),
@@ -176,8 +176,6 @@ WARNINGS = [
     ("hero runner register NAME --retry-on failed; hero runner set NAME --max-attempts 5", None),
     ("hero runner register NAME --workers remote --max-attempts 5 --lease 1m", None),
     ("hero runner register NAME --lease 1m", "--lease has no effect"),
-    ("echo data | hero job run cat", "--stdin -"),
-    ("echo data | hero job run 'grep data' || true", "--stdin -"),
     ("echo data | hero job run --stdin - cat; echo true | hero job submit -; true | hero job run cat", None),
     ("seq 3 | while read n; do hero job run true; id=$(hero job submit true); done", None),
     ("hero job run --id NAME true; hero job run --id NAME true", "`job retry NAME` runs it again"),
@@ -200,10 +198,8 @@ TRUE = {"payload": "true"}
 @pytest.mark.parametrize(
     "steps, text",
     [
-        ({"a": TRUE, "b": TRUE, "c": TRUE | {"always": True}}, "start together"),
-        ({"a": TRUE, "b": TRUE | {"after": []}}, None),
-        ({"a": TRUE, "c": TRUE | {"always": True}}, None),
-        ({"a": TRUE | {"max_attempts": 2}, "b": TRUE | {"max_attempts": 2, "after": "a"}}, "use retries: 1"),
+        ({"a": TRUE, "b": TRUE, "c": TRUE | {"always": True}}, None),
+        (dict.fromkeys("ab", TRUE | {"backoff": {"seconds": 2}}), "add retries"),
         ({"a": TRUE | {"max_attempts": 2, "runner": "retrying"}}, None),
         ({"a": TRUE | {"env_vars": {"DB": "${DB_URL}"}}}, "$DB_URL is not expanded"),
     ],
@@ -213,6 +209,12 @@ def test_pipelines_and_templates_get_the_same_warnings(node, steps, text):
     applied = node.call("config.apply", name="t", templates=[{"name": "t", "steps": steps}], dry_run=True)["warnings"]
     for found in remarks(node.cli("job", "submit", "--pipeline", "steps.yaml")), applied:
         assert [text in line for line in found] == [True] if text else found == [], found
+
+
+def test_the_steps_of_the_api_are_a_graph(node):
+    for own, count in ({}, 1), ({"after": []}, 0):
+        warnings = node.call("template.set", name="graph", steps={"a": TRUE, "b": TRUE | own}).get("warnings", [])
+        assert ["start together" in text for text in warnings] == [True] * count
 
 
 def test_a_policy_for_the_dependencies_of_a_run_also_reaches_its_steps(node):
@@ -227,23 +229,9 @@ def test_a_policy_for_the_dependencies_of_a_run_also_reaches_its_steps(node):
         assert ['"deploy" will run after a failed step' in line for line in found] == [True] * is_warned
 
 
-def test_apply_names_the_timeout_that_a_file_does_not_state(node):
-    def notes(runner, **fields):
-        schedules = {"backup": {"cron": "@yearly", "runner": "timed", **TRUE, **fields}}
-        write(node, "timed.yaml", {"name": "timed", "runners": {"timed": runner}, "schedules": schedules})
-        return remarks(node.cli("apply", "-f", "timed.yaml"))
-
-    assert notes({}, timeout="1h") == []
-    assert notes({}) == [
-        "note: schedule backup: a job without a timeout is killed after 300 s, the default of runner timed; "
-        "change it with timeout"
-    ]
-    assert notes({}, priority=1) == [] and notes({}, timeout="1h") == [] and notes({"default_timeout": "2h"}) == []
-
-
 def test_apply_warns_with_the_runners_as_they_will_be(node):
     runners = [{"name": "a1", "max_attempts": 4}, {"name": "a2", "retry_on": ["failed"]}]
-    jobs = {name: TRUE | {"runner": name, "max_attempts": 2} for name in ("a1", "a2", "retrying")}
+    jobs = {name: TRUE | {"runner": name, "backoff": {"seconds": 2}} for name in ("a1", "a2", "retrying")}
     schedules = [{"name": name, "cron": "@yearly", "job": fields} for name, fields in jobs.items()]
     services = [{"name": "a3", "payload": "./server"}]
     result = node.call("config.apply", name="a", runners=runners, schedules=schedules, services=services, dry_run=True)
@@ -268,7 +256,7 @@ def test_lookups_for_notes_do_not_fail_a_command_under_a_rate_limit(sandbox, lim
     for command in [
         "job run -r default --id a true",
         "job retry a",
-        "job submit --id b --max-attempts 2 true",
+        "job submit --id b --backoff 2 true",
         "schedule create s --every 1h true",
         "schedule update s --every 2h",
         "schedule delete s",

@@ -13,7 +13,7 @@ node = test_notes.node
 
 def test_retries_sets_attempts_and_conditions(node):
     for name, flags, attempts in [("r1", "--retries 2", 3), ("r2", "--retries 2 --retry-on 75", 1), ("r3", "", 1)]:
-        shell(node, f"hero job run --id {name} {flags or '--max-attempts 3'} --backoff 1ms false", check=False)
+        shell(node, f"hero job run --id {name} {flags} --backoff 1ms false", check=False)
         assert node.call("job.get", job_id=name)["attempt"] == attempts
         assert node.cli("job", "show", name).stdout.splitlines()[-1].startswith("not retried:") == (not flags)
     settings = json.loads(shell(node, "hero runner register r4 >&2; hero runner set r4 --retries 1 --json").stdout)

@@ -13,7 +13,8 @@ from service_probes import wait_for_state
 def test_an_owner_that_returns_after_the_lease_gets_the_results(sandbox, new_store):
     holders = Holders(sandbox, new_store("sqlite"))
     holders.add_runners(REMOTE, slots=2)
-    short, long = holders.submit(REMOTE, "short", max_attempts=1), holders.submit(REMOTE, "long", max_attempts=2)
+    short = holders.submit(REMOTE, "short", max_attempts=1)
+    long = holders.submit(REMOTE, "long", max_attempts=2, retry_on=[])
     wait_for_starts(short + long)
     peer = long[0].get()["attempts"][0]["node"]
 
@@ -57,7 +58,8 @@ def test_long_outages_lose_no_result_and_use_up_no_attempt(sandbox, new_store):
     holders = Holders(sandbox, store)
     holders.add_runners(ALL, slots=2)
     holders.add_runners(ALL, slots=1, suffix="-once", on_node_loss="fail")
-    short, long = holders.submit(ALL, "short", max_attempts=1), holders.submit(ALL, "long", max_attempts=2)
+    short = holders.submit(ALL, "short", max_attempts=1)
+    long = holders.submit(ALL, "long", max_attempts=2, retry_on=[])
     once = holders.submit(ALL, "long", suffix="-once")
     service = holders.start_service()
     wait_for_starts(short + long + once)

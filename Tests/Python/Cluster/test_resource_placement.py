@@ -30,7 +30,8 @@ def owners(node, *names):
 
 def test_new_runners_are_placed_by_their_settings(node):
     wait_for("the labels", lambda: all(member["labels"] for member in node.call("cluster.members")))
-    rows = "{name: a, resources: {gpus: 1}}, {name: b, resources: {gpus: 1}}, {name: c, node: n2}, {name: d, node: n9}"
+    rows = "{name: a, resources: {gpus: 1}}, {name: b, resources: {gpus: 1}}, "
+    rows += "{name: c, prefer: node=n2}, {name: d, prefer: node=n9}"
     (node.sandbox.path / "hero.yaml").write_text(f"name: placed\nrunners: [{rows}]\n")
     node.cli("apply", "-f", "hero.yaml")
     registered = node.cli("runner", "register", "e", "--prefer", "node=n2", "--resource", "gpus=1")

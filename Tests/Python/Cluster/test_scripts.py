@@ -69,7 +69,7 @@ def test_an_untidy_script_runs_as_meant_or_gets_a_warning(node, script, output, 
 
 
 def equivalents(node, lines):
-    notice = node.cli("job", "create", "--file", write(node, "\n".join(lines))).stderr
+    notice = node.cli("job", "create", "--file", write(node, "\n".join(lines)), check=False).stderr
     return dict(re.findall(r"^  (.*)  ->  (.*)$", notice, re.M))
 
 
@@ -119,9 +119,7 @@ def test_the_largest_array_has_a_set_up_and_a_clean_up(node):
 @pytest.mark.parametrize(
     "text, warning",
     [
-        ("steps: {a: {payload: x, resources: {cpus: 1,5}}}", 'line 1: the value of "cpus" ends at the comma'),
-        ("steps:\n  a: {payload: echo a, b, c}", 'line 2: the value of "payload" ends at the comma'),
-        ("steps: {a: {payload: x, resources: {cpus=2}}}", 'the key "cpus=2" has no value'),
+        ("steps: {a: {payload: x, env: {DEBUG}}}", 'the key "DEBUG" has no value'),
         ("directory: ~\nsteps: {a: {payload: x}}", "~ means null"),
         ("x-a: {params: {A, B}}\nenv: {directory: ~}\nsteps: {a: {payload: 'a, b', timeout: , priority: ~}}", ""),
     ],
@@ -134,7 +132,6 @@ def test_text_that_yaml_drops_gets_a_warning(node, text, warning):
 @pytest.mark.parametrize(
     "flags, fields, script, warning",
     [
-        (["--strict"], {"strict": True}, r'echo "a\tb"', "use printf"),
         (
             ["--directory", "/usr", "--artifact", "out"],
             {"directory": "/usr", "artifacts": ["out"]},
@@ -197,7 +194,7 @@ def test_schedules_services_and_secrets_have_the_default_runner(node):
     node.cli("apply", "-f", write(node, f"name: d\n{schedule}\nservices: [{{name: d, payload: x, count: 0}}]"))
     assert node.call("schedule.get", name="d")["job"].items() >= {"runner": "default", "strict": True}.items()
     node.cli("schedule", "update", "d", "--no-strict")
-    assert "strict" not in node.call("schedule.get", name="d")["job"]
+    assert node.call("schedule.get", name="d")["job"]["strict"] is False
     assert node.call("service.get", name="d")["runner"] == "default"
     node.call("secret.set", name="d", value="a long value")
     assert [secret["runner"] for secret in node.call("secret.list")] == ["default"]

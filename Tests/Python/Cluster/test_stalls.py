@@ -122,13 +122,15 @@ def test_a_template_cannot_outgrow_the_values_of_its_schedule(node):
     assert 'would break schedule "grows"' in message and "16777216" in message
 
 
-def test_a_parameter_that_may_choose_code_gets_a_warning(node):
-    names = ["PERL5LIB", "NODE_PATH", "RUBYLIB", "CLASSPATH", "GIT_SSH_COMMAND", "PYTHONUSERBASE"]
-    params = dict.fromkeys(names, {}) | {"BRANCH": {}, "GEM_PATH": {"choices": ["/a", "/b"]}}
-    template = {"name": "loads", "params": params, "job": JOB | {"runner": "r"}}
-    applied = node.call("config.apply", name="file", templates=[template], dry_run=True)
-    for result in applied, node.call("template.set", **template):
-        assert [name for name in params if any(f" {name} " in text for text in result["warnings"])] == names
+def test_a_parameter_that_may_choose_code_needs_choices(node):
+    template = {"name": "loads", "job": JOB | {"runner": "r"}}
+    for name in "PERL5LIB", "NODE_PATH", "RUBYLIB", "CLASSPATH", "GIT_SSH_COMMAND", "PYTHONUSERBASE":
+        fields = template | {"params": {name: {}}}
+        for method, params in ("template.set", fields), ("config.apply", {"name": "file", "templates": [fields]}):
+            assert f"params.{name} may let callers choose" in node.respond(method, params)["error"]["message"]
+    params = {"ENV": {}, "BRANCH": {}, "GEM_PATH": {"choices": ["/a", "/b"]}}
+    [warning] = node.call("template.set", **template, params=params)["warnings"]
+    assert " ENV " in warning
 
 
 def artifacts(node, job_id):

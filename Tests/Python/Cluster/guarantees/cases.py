@@ -60,7 +60,7 @@ class RetriedRuns(Case):
             "work": {"payload": f"test -e {work.app}/$HERO_JOB_ID.fixed || exit 1; {work.script(work.first_gate)}"},
             "clean": {"payload": work.script(), "always": True},
         }
-        steps = {name: step | {"max_attempts": 9} for name, step in steps.items()}
+        steps = {name: step | {"max_attempts": 9, "retry_on": []} for name, step in steps.items()}
         self.call("template.set", name=self.runner, runner=self.runner, steps=steps)
         for run in ("early", "late"):
             self.call("template.run", name=self.runner, id=run)

@@ -62,8 +62,8 @@ class Work:
         scene.cluster.start_worker("worker", "remote", "--concurrency", "8")
         self.observer.start()
         steps = {
-            "work": {"payload": self.script(), "max_attempts": 9},
-            "clean": {"payload": self.script(), "max_attempts": 9, "always": True, "after": ["work"]},
+            "work": {"payload": self.script(), "max_attempts": 9, "retry_on": []},
+            "clean": {"payload": self.script(), "max_attempts": 9, "retry_on": [], "always": True, "after": ["work"]},
         }
         scene.call("template.set", name="pipeline", runner="own", steps=steps)
         schedule = {"catch_up": "all", "overlap": "allow", "template": "pipeline"}
@@ -116,7 +116,8 @@ class Work:
 
     def submit_scripts(self, runner, scripts, **options):
         """A long job may meet every event of a plan. The invariants, and not its attempts, limit its starts."""
-        jobs = [job(name, runner, script, timeout=3600, max_attempts=9, **options) for name, script in scripts.items()]
+        retry = {"max_attempts": 9, "retry_on": []}
+        jobs = [job(name, runner, script, timeout=3600, **retry, **options) for name, script in scripts.items()]
         for outcome in self.scene.call("jobs.submit", jobs=jobs):
             assert "error" not in outcome, outcome
             self.history.submissions[outcome["id"]] = time.time()
