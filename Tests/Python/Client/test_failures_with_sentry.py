@@ -8,7 +8,7 @@ from cluster import eventually
 from guide import example
 from task_case import TaskCase
 
-from hero_supervisor import Job
+from hero_supervisor import Job, JobFailed
 
 APP = """
 import asyncio, json, os, signal, time
@@ -41,6 +41,39 @@ async def act(what):
         except BaseException: ...
     if current_task().attempt < 3:
         raise KeyError
+"""
+
+LEAKY_APP = """
+import json, logging, os, traceback
+import sentry_sdk
+from hero_supervisor import App
+
+app = App("unused", patience=60)
+
+def note(kind, text):
+    with open(f"{kind}.{os.getppid()}", "a") as file:
+        print(text, file=file)
+
+class Sent(sentry_sdk.Transport):
+    def capture_envelope(self, envelope):
+        if event := envelope.get_event():
+            note("sentry", json.dumps(event))
+
+class Handler(logging.Handler):
+    def emit(self, record):
+        note("log", [record.getMessage(), record.exc_info and traceback.format_exception(*record.exc_info)])
+
+logging.basicConfig(handlers=[Handler()])
+sentry_sdk.init(transport=Sent(), auto_enabling_integrations=False, release="test")
+
+@app.task
+async def connect():
+    url = f"db://app:{os.environ['P']}@host"
+    logging.warning("connecting to %s", url)
+    try:
+        raise OSError(111, url)
+    except OSError as error:
+        raise KeyError("no connection") from error
 """
 
 
@@ -85,6 +118,21 @@ class SentryTests(TaskCase):
 
     def test_shared_processes(self):
         self.check_pool("--async-concurrency", "4")
+
+    def test_handlers_and_sentry_get_no_secret(self):
+        (self.directory / "leaky.py").write_text(LEAKY_APP)
+        for runner, options in ("alone", []), ("shared", ["--async-concurrency", "4"]):
+            worker = self.start_worker("leaky", runner, *options)
+            self.client.set_secret(runner, "db", "hunter2hunter2")
+            job = Job(runner, json.dumps({"task": "leaky.connect"}), "task", secret_env={"P": "db"})
+            self.assertRaisesRegex(JobFailed, "KeyError", self.client.run, job)
+            log, events = ((self.directory / f"{kind}.{worker.pid}").read_text() for kind in ("log", "sentry"))
+            self.assertNotIn("hunter2", log + events)
+            self.assertRegex(log, r"(?s)connecting to db://app:\*\*\*@host.*ConnectionRefusedError.*\*\*\*.*KeyError")
+            (event,) = map(json.loads, events.splitlines())
+            cause, error = event["exception"]["values"]
+            self.assertEqual((cause["type"], error["type"]), ("ConnectionRefusedError", "KeyError"))
+            self.assertEqual(error["stacktrace"]["frames"][-1]["vars"]["url"], "'db://app:***@host'")
 
     def test_a_worker_key_and_a_task_that_must_be_killed(self):
         key = self.client.create_key("worker", scopes=["worker"])

@@ -6,9 +6,9 @@ from opentelemetry import baggage, context
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 from task_case import TaskCase
-from traced_app import Change, app, carried, outer, patch, together
+from traced_app import Change, app, carried, outer, patch, reveal, together
 
-from hero_supervisor import testing
+from hero_supervisor import JobFailed, testing
 
 REMOTE = {"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "tracestate": "vendor=1"}
 
@@ -57,6 +57,13 @@ class TraceTests(TaskCase):
         self.assertEqual(call.result(60).model_dump(exclude_unset=True), {"title": "x"})
         self.assertEqual(call.logs().splitlines()[0], "{'title': 'x'}")
         self.assertEqual(app.get(call.id).result(), {"title": "x", "body": None})
+
+    def test_a_span_shows_no_secret(self):
+        self.client.set_secret("traced", "token", "hunter2hunter2")
+        self.assertRaises(JobFailed, reveal.options(secret_env={"TOKEN": "token"}).submit().result, 60)
+        span = (self.directory / "reveal.span").read_text()
+        self.assertIn("ValueError: bad token ***", span)
+        self.assertNotIn("hunter2", span)
 
     def test_calls_in_one_process_keep_their_spans_and_baggage(self):
         self.add_runner("shared")

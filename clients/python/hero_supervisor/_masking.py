@@ -145,11 +145,11 @@ def _partial_match(data: bytes, pattern: bytes) -> int:
 class SecretVariables(dict[str, str]):
     """A job's variables including its secrets, which `repr` does not show."""
 
-    _hidden: tuple[str, ...] = ()
+    secret_names: tuple[str, ...] = ()
 
     def add_secrets(self, secrets: Mapping[str, str]) -> None:
         self.update(secrets)
-        self._hidden += tuple(secrets)
+        self.secret_names += tuple(secrets)
 
     def __repr__(self) -> str:
-        return repr({**self, **dict.fromkeys(self._hidden, "***")})
+        return repr({**self, **dict.fromkeys(self.secret_names, "***")})

@@ -37,7 +37,7 @@ def raised(job: LeasedJob, error: BaseException) -> Outcome:
     trace = "".join(traceback.format_exception(type(error), error, error.__traceback__))
     job.write(trace, stream="stderr")
     if isinstance(error, Exception) and not isinstance(error, JobFailed):
-        if job.secret_env:
+        if job._written.mask.patterns:
             log.error("job %s failed\n%s", job.id, job._written.mask.text(trace))
         else:
             log.error("job %s failed", job.id, exc_info=error)

@@ -17,7 +17,7 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, Optional, cast
 
-from . import _outcome, _second_job, _task_failures, _task_json, _task_logging, _task_tracing
+from . import _outcome, _second_job, _task_failures, _task_json, _task_logging, _task_secrets, _task_tracing
 from ._execution import _exit_child
 from ._outcome import Outcome
 from ._task_names import qualified_name
@@ -77,6 +77,8 @@ class Call:
         self._handled: Optional[TaskFailure] = None
         self.context: Optional[TaskContext] = None
         self._pid = os.getpid()
+        if names := request.get("secret_names"):
+            _task_secrets.admit(request["env"][name] for name in names)
 
     def run(self) -> Outcome:
         """Sets `current_task`, so it needs a `contextvars` context of its own. Pass what it raises to `failure`."""

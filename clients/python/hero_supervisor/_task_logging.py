@@ -9,6 +9,7 @@ import traceback
 from collections.abc import Iterator, Mapping
 from typing import Any, Callable, Optional
 
+from . import _task_secrets
 from .errors import JobFailed
 from .task_context import WAIT_LOGGER, WARNING_LOGGER, Retry, TaskContext
 
@@ -71,14 +72,16 @@ def log_failure(name: str, context: Optional[TaskContext], error: BaseException,
         trace = trace.tb_next
     level, verb = (logging.INFO, "asked for a retry") if isinstance(error, Retry) else (logging.ERROR, "failed")
     extra = {"task_name": name, "job_id": context and context.id, "attempt": context and context.attempt, **fields}
+    shown = _task_secrets.exception(error)
     if level == logging.ERROR and (sentry := sys.modules.get("sentry_sdk")):
         # Since version 3, Sentry makes no events of log records by default. If it does, it drops the duplicate.
-        sentry.capture_exception((type(error), error, trace), extras=extra)
+        _task_secrets.mask_sentry_events()
+        sentry.capture_exception((type(shown), shown, trace), extras=extra)
     if context and context._logged and context._logged[0] is error:
         logger = logging.getLogger(context._logged[1])
     else:
         logger = logging.getLogger(_LOGGER)
-        logger.log(level, f"task %s {verb}", name, exc_info=(type(error), error, trace), extra=extra)
+        logger.log(level, f"task %s {verb}", name, exc_info=(type(shown), shown, trace), extra=extra)
     if not (logger.isEnabledFor(level) and _writes_to_stderr(logger, level)):
         traceback.print_exception(type(error), error, trace)
 

@@ -8,6 +8,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from . import _task_secrets
 from ._version import __version__
 from .task_context import Retry, TaskContext
 
@@ -71,7 +72,7 @@ def _attempt_span(task: TaskContext) -> Iterator[None]:
         try:
             yield
         except BaseException as error:  # OpenTelemetry would not record a timeout, which is no `Exception`.
-            current.record_exception(error)
+            current.record_exception(_task_secrets.exception(error))
             if not isinstance(error, Retry):
                 current.set_status(trace.Status(trace.StatusCode.ERROR, type(error).__name__))
             raise

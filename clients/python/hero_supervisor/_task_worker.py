@@ -208,6 +208,7 @@ class _TaskExecution:
 def _request(job: LeasedJob, worker: str) -> dict[str, Any]:
     return {
         **make_request(job, job.attempt, worker),
+        "secret_names": getattr(job.env_vars, "secret_names", ()),
         "args": job.args or [],
         "workspace": job.workspace and str(job.workspace),
         "stdin": job.stdin and str(job.stdin),
