@@ -11,6 +11,8 @@ import pytest
 from cluster import eventually
 from relay import Relay
 
+from hero_supervisor import PartialResult
+
 #: Below the default, so that the Python worker has to learn it from the node.
 CAP = 800_000
 TAIL = 65_536
@@ -148,8 +150,11 @@ class Cases:
 
     def test_result_over_the_cap(self):
         job = self.submit(f"result('x' * {CAP + 5})")
-        with self.assertLogs("hero_supervisor", "WARNING"):
-            self.assertEqual(self.client.result(job).count("x" * 32) * 32, CAP)
+        with self.assertRaises(PartialResult) as partial:
+            self.client.result(job)
+        self.assertEqual((partial.exception.cause, partial.exception.status), ("output_truncated", "completed"))
+        self.assertEqual(partial.exception.output.count("x" * 32) * 32, CAP)
+        self.assertEqual(self.client.result(job, allow_partial=True), partial.exception.output)
         self.assertIs(self.client.get(job).truncated, True)
 
     def test_traceparent(self):
@@ -260,9 +265,10 @@ for name, text in ('latest', 'gone'), ('loop', '.'), ('away', directory): (d / n
     def test_replacements_are_counted_and_reported(self):
         self.client.set_secret(self.runner, "db", "postgres")
         job = self.submit("err(b'postgres ' * 3); result('postgres *** postgres')", secret_env={"P": "db"})
-        with self.assertLogs("hero_supervisor", "WARNING") as logs:
-            self.assertIn("*** *** ***", self.client.result(job))
-        self.assertIn("artifact", logs.output[0])
+        with self.assertRaisesRegex(PartialResult, "artifact") as partial:
+            self.client.result(job)
+        self.assertEqual(partial.exception.cause, "output_masked")
+        self.assertIn("*** *** ***", self.client.result(job, allow_partial=True))
         stdout = 0 if self.verbs == AS_FUNCTION else 2
         self.assertEqual(self.client.get(job).masked, {"stdout": stdout, "stderr": 3, "result": 2})
         self.assertEqual(self.client.call("job.logs", {"job_id": job, "stream": "stderr"})["masked"], 3)

@@ -42,6 +42,8 @@ class FakeNode:
         self.calls: list[tuple[str, Any]] = []
         #: The keys that came with it.
         self.keys: list[Any] = []
+        #: The nodes whose part each response says that it lacks.
+        self.unreachable: list[str] = []
         node = self
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -62,6 +64,8 @@ class FakeNode:
                 body = json.dumps(answer).encode()
                 self.send_response(200)
                 self.send_header("Content-Length", str(len(body)))
+                if node.unreachable:
+                    self.send_header("Hero-Unreachable", ", ".join(node.unreachable))
                 self.end_headers()
                 self.wfile.write(body)
                 self.close_connection = closes

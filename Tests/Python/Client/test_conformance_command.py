@@ -13,7 +13,8 @@ class CommandWorkerTests(RemoteCases, WorkerCase):
     def worker_command(self, endpoint):
         config = self.directory / "worker.json"
         config.write_text(json.dumps({"jobs": {"max_output_bytes": self.cap}}))
-        return [BINARY, "worker", "--runner", self.runner, "--endpoint", endpoint, "--config", config]
+        # The worker has the admin's key, and its jobs signal through files of the test.
+        return [BINARY, "worker", "--no-confine", "--runner", self.runner, "--endpoint", endpoint, "--config", config]
 
     def test_the_node_counts_what_exceeds_its_own_cap(self):
         self.cap = 10 * CAP

@@ -12,7 +12,7 @@ from typing import Any, Callable
 
 from cluster import Cluster, eventually
 
-from hero_supervisor import AsyncClient, Client, Event, Job
+from hero_supervisor import AsyncClient, Client, Event, Job, PartialAnswer
 
 JOBS = 8
 
@@ -52,6 +52,9 @@ class NodeLossTests(unittest.TestCase):
         gate.touch()
         on_others = {job.id for job in jobs if job.runner != "of-n3"}
         eventually(lambda: on_others <= ended(client), "jobs of the others end while it is away")
+        with self.assertRaises(PartialAnswer) as partial:
+            list(client.jobs())
+        self.assertEqual(partial.exception.unreachable, ("n3",))
         victim.start()
 
         answers = [result.get(timeout=60) for result in results] + others.get(timeout=60)
@@ -75,7 +78,7 @@ class NodeLossTests(unittest.TestCase):
 
 
 def ended(client: Client) -> set[str]:
-    return {job.id for job in client.jobs(status="completed")}
+    return {job.id for job in client.jobs(status="completed", allow_partial=True)}
 
 
 def in_background(work: Callable[[], Any]) -> queue.Queue[Any]:

@@ -7,10 +7,10 @@ from hero_supervisor import Client
 
 def test_apply_config_adopts_and_disowns():
     with FakeNode({"config.apply": lambda params: {}}) as node, Client(node.endpoint, "key") as client:
-        options = [{}, {"adopt": "former"}, {"disown": True}]
+        options = [{}, {"adopt": "former"}, {"disown": True}, {"prune": False}, {"prune": True}]
         for given in options:
             client.apply_config("shop", **given)
-    always = {"name": "shop", "runners": [], "schedules": [], "dry_run": False, "prune": False}
+    always = {"name": "shop", "runners": [], "schedules": [], "dry_run": False}
     assert node.calls == [("config.apply", {**always, **given}) for given in options]
 
 

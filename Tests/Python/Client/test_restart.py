@@ -35,7 +35,7 @@ class RestartTests(unittest.TestCase):
     def test_the_only_endpoint_gets_a_repeatable_call_again(self) -> None:
         for name, make in CLIENTS.items():
             methods = {"list_runners": mock.Mock(side_effect=[Lost, ["demo"], Lost, Lost, Lost])}
-            with self.subTest(name), FakeNode(methods) as node, make(node.endpoint, "") as client:
+            with self.subTest(name), FakeNode(methods) as node, make(node.endpoint, "", patience=0) as client:
                 self.assertEqual(client.list_runners(), ["demo"])
                 self.assertRaises(ConnectionLost, client.list_runners)
 

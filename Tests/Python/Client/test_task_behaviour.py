@@ -132,6 +132,9 @@ class WorkerTests(Cases, TaskCase):
         self.assertIn("create schedule periodic.kept", self.python(*apply))
         self.assertEqual(app.get(self.client.trigger_schedule("periodic.kept")).result(60), 7)
         source.write_text(head + kept)
+        self.assertRegex(self.python(*apply, status=1), "no longer has schedule periodic.gone.*--prune.*--disown")
+        self.assertIn("applied 0 changes", self.python(*apply, "--no-prune"))
+        self.assertIn("disown schedule periodic.gone", self.python(*apply, "--disown", "--dry-run"))
         self.assertEqual(self.python(*apply, "--prune"), "delete schedule periodic.gone\napplied 1 change\n")
         (change,) = self.client.apply_config("tasks-periodic", prune=True)["changes"]
         self.assertEqual((change["name"], change["before"]["time_zone"]), ("periodic.kept", "Asia/Tokyo"))

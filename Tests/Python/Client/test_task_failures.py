@@ -232,25 +232,27 @@ class RestartTests(unittest.TestCase):
         own.client.register_runner("r")
         own.client.update_runner("r", workers="remote")
         cluster.nodes[0].stop(signal.SIGTERM)
-        refused, submit_many = threading.Event(), own.client.submit_many
+        refused, transport = threading.Event(), own.client._calls._transport
+        send = transport.send
 
-        def observed(jobs):
+        def observed(call):
             try:
-                return submit_many(jobs)
+                return send(call)
             except CannotConnect:
                 if not refused.is_set():
                     refused.set()
                     cluster.nodes[0].start()
                 raise
 
-        own.client.submit_many = observed
+        transport.send = observed
         call = own.task(abs).submit(1)
         self.assertEqual((refused.is_set(), eventually(call.status, "it exists")), (True, "queued"))
 
     def test_only_the_first_submission_waits_for_a_long_outage(self):
         own = App("r")
         own.client = Client(f"127.0.0.1:{free_port(self)}", "key" * 20, patience=30)
-        with mock.patch("hero_supervisor._task_sending.time") as clock:
+        sending = mock.patch("hero_supervisor._task_sending.time")
+        with sending as clock, mock.patch("hero_supervisor._patience.time", clock):
             clock.monotonic.side_effect = lambda: sum(call.args[0] for call in clock.sleep.call_args_list)
             for _ in range(3):
                 self.assertRaises(CannotConnect, own.task(abs).submit, 1)

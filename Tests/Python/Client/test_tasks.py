@@ -1,5 +1,6 @@
 """Tasks, against a real node and one worker with a single child process."""
 
+import asyncio
 import inspect
 import os
 import pathlib
@@ -14,7 +15,7 @@ import pytest
 from cluster import PACKAGE, Cluster, eventually
 from task_app import add, app, double, execute
 
-from hero_supervisor import Client, Job, JobFailed, NotFinished, NotFound
+from hero_supervisor import Client, Job, JobFailed, NotFinished, NotFound, PartialResult
 
 HERE = pathlib.Path(__file__).resolve().parent
 WORKER = [sys.executable, "-m", "hero_supervisor", "worker", "-c", "1"]
@@ -122,10 +123,37 @@ class TaskTests(unittest.TestCase):
     def test_a_masked_result_is_valid_json(self):
         app.client.set_secret("tasks", "pin", "4711")
         call = execute.options(secret_env={"P": "pin"}).submit("import os; returned = [int(os.environ['P']), 1]")
-        self.assertEqual(call.result(60), ["***", 1])
+        self.assertRaises(PartialResult, call.result, 60)
+        self.assertRaises(PartialResult, asyncio.run, call.aresult(60))
+        self.assertEqual(call.result(allow_partial=True), ["***", 1])
+        self.assertEqual(asyncio.run(call.aresult(allow_partial=True)), ["***", 1])
         self.assertEqual(call.details().masked, {"stdout": 1, "stderr": 0, "result": 1})
-        with self.assertLogs("hero_supervisor", "WARNING"):
-            self.assertEqual(execute.options(secret_env={"P": "pin"}).map(["returned = 4711"]).result(60), ["***"])
+        group = execute.options(secret_env={"P": "pin"}).map(["returned = 4711", "returned = '***'"])
+        self.assertRaises(PartialResult, group.result, 60)
+        self.assertRaises(PartialResult, asyncio.run, group.aresult(60))
+        self.assertEqual(group.result(60, allow_partial=True), ["***", "***"])
+        self.assertEqual(asyncio.run(group.aresult(60, allow_partial=True)), ["***", "***"])
+        self.assertEqual(group.calls[1].result(), "***")
+
+    def test_a_value_is_whole_although_the_log_is_not(self):
+        app.client.set_secret("tasks", "pin", "4711")
+        call = execute.options(secret_env={"P": "pin"}).submit("print(4711, 'x' * (2 << 20)); returned = 1")
+        self.assertEqual(call.result(60), 1)
+        self.assertEqual((call.details().truncated, call.details().masked["stdout"]), (True, 1))
+
+    def test_a_later_log_masks_what_an_earlier_task_has_left_running(self):
+        app.client.set_secret("tasks", "left", "hunter2hunter2")
+        gate, done = (self.cluster.directory / name for name in ("left-gate", "left-done"))
+        script = f"until [ -e {gate} ]; do sleep 0.02; done; echo $P; touch {done}"
+        execute.options(secret_env={"P": "left"}).submit(f"import os; os.system('({script}) &')").result(60)
+        later = execute.submit(f"import os; os.system('touch {gate}; until [ -e {done} ]; do sleep 0.02; done')")
+        self.assertEqual((later.result(60), later.logs()), (None, "***\n"))
+
+    def test_a_group_that_lacks_a_call_has_no_result(self):
+        group = execute.map(["returned = 1", "raise KeyError", "returned = 3"])
+        eventually(lambda: all(call.done() for call in group.calls), "all have ended")
+        app.client.delete(group.calls[1].id)
+        self.assertRaises(NotFound, group.result, 60)
 
     def test_children_are_replaced_on_request_and_die_with_the_worker(self):
         worker, task = self.start_worker("other", "--max-tasks-per-child", "2"), execute.options(runner="other")

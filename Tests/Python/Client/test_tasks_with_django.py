@@ -18,7 +18,7 @@ from django_setup import configured_django
 from task_app import add
 from task_case import TaskCase
 
-from hero_supervisor import Conflict, Job, JobFailed, testing
+from hero_supervisor import App, Conflict, Job, JobFailed, PartialResult, testing
 
 MANAGE = """
 import os, sys
@@ -128,13 +128,32 @@ class BackendCases:
     def test_schedules(self):
         output, name = self.python("-m", "django", "hero_apply"), "django_site.tasks.today"
         self.assertIn(f"create schedule {name}", output)
-        self.assertIn(f"warning: the cron expressions of {name} are in UTC, but TIME_ZONE is Asia/Tokyo", output)
-        self.assertEqual(self.client.schedule(name)["time_zone"], "UTC")
-        with mock.patch.dict(self.environment, USE_TIME_ZONE=""):
-            self.assertNotIn("TIME_ZONE", self.python("-m", "django", "hero_apply"))
+        self.assertNotIn("warning", output)
         self.assertEqual(self.client.schedule(name)["time_zone"], "Asia/Tokyo")
+        with mock.patch.dict(self.environment, CRON_ZONE="UTC"):
+            self.python("-m", "django", "hero_apply")
+        self.assertEqual(self.client.schedule(name)["time_zone"], "UTC")
         self.double.get_backend().app.set_schedule("customer-7", self.double, [7], every="7d")
         self.assertEqual(finished(self.double.get_result(self.client.trigger_schedule("customer-7"))).return_value, 14)
+
+    def test_every_app_of_the_project_uses_its_time_zone(self):
+        plain = App("plain")
+        for app, task in (self.double.get_backend().app, self.double), (plain, plain.task(abs)):
+            with testing.recording() as queue:
+                app.set_schedule("local", task, [1], cron="0 3 * * *")
+                app.set_schedule("own", task, [1], cron="0 3 * * *", time_zone="UTC")
+                app.set_schedule("interval", task, [1], every="1h")
+            zones = [schedule.get("time_zone") for schedule in queue.schedules.values()]
+            self.assertEqual(zones, ["Asia/Tokyo", "UTC", None])
+
+    def test_a_masked_value_raises_when_it_is_read(self):
+        self.client.set_secret("site", "pin", "4712")
+        call = self.double.get_backend().app.adopt(self.double).options(secret_env={"P": "pin"}).submit(2356)
+        result = finished(self.double.get_result(call.id))
+        self.assertEqual(result.status, "SUCCESSFUL")
+        with self.assertRaises(PartialResult) as partial:
+            print(result.return_value)
+        self.assertEqual(json.loads(partial.exception.output), "***")
 
     def test_a_refusal_after_the_commit_drops_nothing_else(self):
         self.tasks.only_once.enqueue()

@@ -59,7 +59,7 @@ class Load:
     def client(self):
         """The balancer also listens on loopback, and every node's certificate has the name localhost."""
         endpoint = f"https://{BALANCER.replace('lb.test', 'localhost')}"
-        return Client(endpoint, key=self.cloud.key, ca_file=str(self.cloud.ca))
+        return Client(endpoint, key=self.cloud.key, ca_file=str(self.cloud.ca), patience=5)
 
     def _submit(self, runner, choices):
         with self.client() as client:
@@ -102,7 +102,7 @@ class Load:
         with self.client() as client:
 
             def missing():
-                completed = {job.id for job in client.jobs(status="completed")}
+                completed = {job.id for job in client.jobs(status="completed", allow_partial=True)}
                 return set(self.acknowledged) - (completed & set(self._ends()))
 
             wait_for(lambda: f"the acknowledged jobs {missing()}", lambda: not missing())

@@ -87,7 +87,7 @@ class Machine:
         self.expect_alive()
         try:
             with Client(self.endpoint, **self.site.access) as client:
-                return client.call(method, params, timeout=10)
+                return client.call(method, params, timeout=10, allow_partial=True)
         except HeroError:
             return None
 

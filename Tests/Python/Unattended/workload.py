@@ -62,7 +62,8 @@ class Workload:
 
     def submit(self, runner):
         first = RUNNERS.index(runner)
-        with Client(self.site.endpoints[first:] + self.site.endpoints[:first], **self.site.access) as client:
+        endpoints = self.site.endpoints[first:] + self.site.endpoints[:first]
+        with Client(endpoints, patience=5, **self.site.access) as client:
             for number in itertools.count():
                 if self.closing.wait(2):
                     return

@@ -47,7 +47,7 @@ class _PollTransport(AsyncTransport):
     """Ends its long polls without losing a job: a node stops waiting when its client hangs up, but still responds."""
 
     def __init__(self, model: AsyncTransport) -> None:
-        super().__init__(model.endpoints, model._key, model._tls, model.timeout)
+        super().__init__(model.endpoints, model._key, model._tls, model.patience)
         self._streams: weakref.WeakSet[Stream] = weakref.WeakSet()
         self._has_hung_up = False
 

@@ -11,7 +11,7 @@ import re
 import signal
 import sys
 from collections.abc import Mapping
-from typing import Any, Callable
+from typing import Any
 
 from . import _task_connection, _task_entry
 from ._durations import delay
@@ -22,8 +22,7 @@ from ._task_logging import LOG_FORMAT
 from ._task_pool import Pool
 from ._task_process import TaskProcess
 from ._task_worker import TaskWorker
-from .errors import HeroError
-from .tasks import App
+from .errors import HeroError, WrongState
 
 
 def _count(text: str) -> int:
@@ -73,7 +72,10 @@ def add_worker_options(parser: argparse.ArgumentParser) -> None:
 
 def add_apply_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--dry-run", action="store_true", help="only show the changes")
-    parser.add_argument("--prune", action="store_true", help="delete the schedules that the app no longer has")
+    add = parser.add_mutually_exclusive_group().add_argument
+    add("--prune", action="store_const", const=True, help="delete the schedules that the app no longer has")
+    add("--no-prune", action="store_const", const=False, dest="prune", help="keep them as the app's")
+    add("--disown", action="store_true", help="keep them, but no longer as the app's")
     _add_connection_options(parser)
 
 
@@ -110,14 +112,19 @@ def work_after_exec() -> None:
     work(json.loads(sys.argv.pop()))
 
 
-def apply(options: Mapping[str, Any], check: Callable[[App], list[str]] = lambda app: []) -> str:
-    """Returns the report to print. `check` returns further warnings."""
+def apply(options: Mapping[str, Any]) -> str:
+    """Returns the report to print."""
     app = import_app(_settings(options))
     try:
-        plan = app.apply_schedules(dry_run=options["dry_run"], prune=options["prune"])
+        plan = app.apply_schedules(dry_run=options["dry_run"], prune=options["prune"], disown=options["disown"])
     except (HeroError, OSError, ValueError) as error:
+        if isinstance(error, WrongState) and (unlisted := error.data.get("unlisted")):
+            sys.exit(
+                f"error: the app no longer has {', '.join(unlisted)}, which would keep firing; "
+                "pass --prune to delete that, or --disown to keep it. Nothing was changed."
+            )
         sys.exit(f"error: {error}")
-    for warning in *plan["warnings"], *check(app):
+    for warning in plan["warnings"]:
         print(f"warning: {warning}", file=sys.stderr)
     lines = [f"{change['action']} schedule {change['name']}" for change in plan["changes"]]
     total = f"{'would apply' if options['dry_run'] else 'applied'} {len(lines)} change{'s' * (len(lines) != 1)}"

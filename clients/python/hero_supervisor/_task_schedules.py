@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import re
+import sys
 from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any, Optional
@@ -29,15 +30,19 @@ _DEFAULTS = {
 }
 
 
-def lacks_zone(timing: Mapping[str, Any]) -> bool:
-    """Whether it is a cron schedule that runs in UTC only because it names no zone."""
+def _lacks_zone(timing: Mapping[str, Any]) -> bool:
     return "cron" in timing and "time_zone" not in timing and not re.match(r"\s*\w+=", timing["cron"])
 
 
-def schedule(
-    name: str, timing: Mapping[str, Any], options: Mapping[str, Any], job: Job, zone: Optional[str]
-) -> dict[str, Any]:
-    """Returns the parameters of `schedule.create`. `zone` is the app's default."""
+def in_zone(definition: Mapping[str, Any], zone: Optional[str]) -> Mapping[str, Any]:
+    """Gives a cron schedule that names no zone the app's, or else Django's if this process has its settings."""
+    django = sys.modules.get("django.conf")
+    zone = zone or (django.settings.TIME_ZONE if django and django.settings.configured else None)
+    return {**definition, "time_zone": zone} if zone and _lacks_zone(definition) else definition
+
+
+def schedule(name: str, timing: Mapping[str, Any], options: Mapping[str, Any], job: Job) -> dict[str, Any]:
+    """Returns the parameters of `schedule.create`."""
     if ("cron" in timing) == ("every" in timing):
         raise TypeError(f"{name}: a periodic task needs either cron or every, got {', '.join(timing) or 'neither'}")
     if "time_zone" in timing and "every" in timing:
@@ -52,8 +57,6 @@ def schedule(
         if not isinstance(expiry, timedelta):
             raise TypeError(f'{name}: the start_before of a periodic task must be a duration, such as "10m"')
         fields["env_vars"][EXPIRY_VARIABLE] = f"{expiry.total_seconds() + timing.get('jitter', 0):.3f}"
-    if zone and lacks_zone(timing):
-        timing = {**timing, "time_zone": zone}
     return {"name": name, **{_API_NAMES.get(key, key): value for key, value in timing.items()}, "job": fields}
 
 
@@ -69,7 +72,7 @@ def _save(client: Client, definition: Mapping[str, Any]) -> None:
             return
         present = _own(client, definition["name"]) or {}  # Another process has just created it.
     reset = {key: value for key, value in _DEFAULTS.items() if present.get(key, value) != value}
-    if lacks_zone(definition):
+    if _lacks_zone(definition):
         reset["time_zone"] = "UTC"
     client.update_schedule(**{**reset, **definition})
 

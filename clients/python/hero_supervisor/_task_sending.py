@@ -5,12 +5,11 @@ from __future__ import annotations
 import dataclasses
 import functools
 import time
-import weakref
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import Callable, TypeVar
 
-from . import _patience, _rpc, _task_repeats, _task_reused_ids
+from . import _rpc, _task_repeats, _task_reused_ids
 from ._sync.client import Client
 from ._sync.transport import _more_informative
 from .errors import HeroError, InvalidParams, RequestTooBig, RPCError, rpc_error
@@ -28,9 +27,6 @@ _FIRST_PAUSE, _MAX_PAUSE = 0.05, 0.5
 #: A node's limit on the dependencies of one job.
 _MAX_AFTER = 2000
 _CHORD_ADVICE = 'wait for slices of the calls, as in "Chords" of the guide "Chain and debounce Python tasks"'
-
-#: When each client last found no node. During a long outage, only the first submission waits.
-_outages: weakref.WeakKeyDictionary[Client, float] = weakref.WeakKeyDictionary()
 
 
 def send(client: Client, units: Sequence[Unit], may_reuse_ids: bool, offsets: Mapping[str, timedelta]) -> None:
@@ -68,25 +64,18 @@ def patiently(client: Client, action: Callable[[], T], *, is_slow: bool = False)
     :param is_slow: whether the client's patience counts from the first failure. A call that the transport does not
         repeat may use it up on one silent node.
     """
-    patience, start = client._calls._transport.timeout, time.monotonic()
+    patience, start = client._calls._transport.patience, time.monotonic()
     pause, failure = _FIRST_PAUSE, None
     while True:
         try:
-            result = action()
-            if _outages:
-                _outages.pop(client, None)
-            return result
+            return action()
         except HeroError as error:
             if not _rpc.can_fail_over(error, True):
                 raise
-            if is_slow and not failure:
+            if is_slow and not failure and not isinstance(error, RPCError):
                 start = time.monotonic()
             failure = _more_informative(failure, error)
-        is_known_outage = start - _outages.get(client, -patience) < patience
-        is_over = is_known_outage or time.monotonic() + pause > start + patience
-        if is_over and not _patience.keeps_trying(patience, failure, True):
-            if not isinstance(failure, RPCError):  # A node that responds may still accept the jobs of other runners.
-                _outages[client] = time.monotonic()
+        if not patience.keeps_trying(failure, True, start, at_least=patience.seconds):
             raise failure
         time.sleep(pause)
         pause = min(2 * pause, _MAX_PAUSE)
@@ -96,7 +85,7 @@ def _send(client: Client, units: Sequence[Unit], offsets: Mapping[str, timedelta
     jobs = [job for unit in units for job in unit]
     try:
         # The dependent of a call that was refused would wait forever.
-        outcomes = client.submit_many(jobs, atomic=True) if len(jobs) > len(units) else client.submit_many(jobs)
+        outcomes = client.submit_many(jobs, atomic=len(jobs) > len(units), allow_partial=True)
     except RequestTooBig:
         if len(units) == 1:
             raise

@@ -66,6 +66,18 @@ class JobFailed(HeroError):
         self.job_id = job_id
 
 
+class PartialAnswer(HeroError):
+    """A call has covered only a part: a node is down, or some jobs were refused. What it has done stays done.
+
+    `result` is the JSON that did arrive, and `unreachable` names the nodes whose part is missing.
+    """
+
+    def __init__(self, problem: str, result: Any, unreachable: tuple[str, ...] = ()) -> None:
+        super().__init__(f"{problem}; pass allow_partial=True to accept that")
+        self.result = result
+        self.unreachable = unreachable
+
+
 class RPCError(HeroError):
     """An error response (JSON-RPC 2.0, section 5.1). Each error code of the API has a subclass."""
 
@@ -131,6 +143,20 @@ class ResponseTooBig(RPCError):
     """-32008: the response exceeds the size limit."""
 
 
+class PartialResult(ResponseTooBig):
+    """-32008: the job has completed, but its result was cut, had a secret masked, or is not UTF-8; see `cause`."""
+
+    CAUSES = ("output_truncated", "output_masked", "output_not_text")
+
+    def __init__(self, code: int, message: str, data: Any = None) -> None:
+        super().__init__(code, message, data)
+        self.args = (f"{self.args[0]}; the error's `output` has what was kept, and allow_partial=True returns it",)
+        self.job_id: Optional[str] = self.data.get("job")
+        self.status: Optional[str] = self.data.get("status")
+        #: The text that was kept; `None` if it is too large for a response, and must be read with `logs`.
+        self.output: Optional[str] = self.data.get("output")
+
+
 class Unavailable(RPCError):
     """-32009: temporarily unavailable; retry after `data["retry_after_ms"]`."""
 
@@ -170,4 +196,6 @@ def is_permanent(error: HeroError) -> bool:
 
 
 def rpc_error(code: int, message: str, data: Any = None) -> RPCError:
+    if code == -32008 and isinstance(data, dict) and data.get("cause") in PartialResult.CAUSES:
+        return PartialResult(code, message, data)
     return CODES.get(code, RPCError)(code, message, data)

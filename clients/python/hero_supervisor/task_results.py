@@ -43,31 +43,35 @@ class TaskResult(Generic[R]):
     def __repr__(self) -> str:
         return f"<TaskResult {self.id}>"
 
-    def result(self, timeout: Optional[float] = None) -> R:
+    def result(self, timeout: Optional[float] = None, *, allow_partial: bool = False) -> R:
         """Waits for the task and returns its value.
 
         :raise JobFailed: if it raised an exception, timed out or was stopped.
         :raise NotFinished: after `timeout` seconds. The task continues.
+        :raise PartialResult: if a secret in the value was masked. `allow_partial` returns the value with `***`.
         """
         if self._refusal:
             raise self._refusal
         with waiting_for(self.id):
-            params = {"job_id": self.id}
-            text = self._client._calls.wait_for_job("job.result", params, self.id, timeout, was_submitted=True)
+            text = self._client._calls.wait_for_job(
+                "job.result", {"job_id": self.id}, self.id, timeout, was_submitted=True, allow_partial=allow_partial
+            )
         return self._decode(text)
 
-    async def aresult(self, timeout: Optional[float] = None) -> R:
+    async def aresult(self, timeout: Optional[float] = None, *, allow_partial: bool = False) -> R:
         """Like `result`. Cancelling the wait does not stop the task."""
         if self._refusal:
             raise self._refusal
         # A wait can be long, so it gets a connection of its own instead of one of the loop's few threads.
         blocking = self._client._calls._transport
-        transport = AsyncTransport(blocking.endpoints, blocking._key, blocking._tls, blocking.timeout)
+        transport = AsyncTransport(blocking.endpoints, blocking._key, blocking._tls, blocking.patience)
         transport._preferred = blocking._preferred
         calls = AsyncCalls(transport)
         try:
             with waiting_for(self.id):
-                text = await calls.wait_for_job("job.result", {"job_id": self.id}, self.id, timeout, was_submitted=True)
+                text = await calls.wait_for_job(
+                    "job.result", {"job_id": self.id}, self.id, timeout, was_submitted=True, allow_partial=allow_partial
+                )
         finally:
             await calls.close()
         return self._decode(text)
@@ -130,9 +134,9 @@ class TaskGroup(Generic[R]):
     def __aiter__(self) -> AsyncIterator[R]:
         return self._avalues(None)
 
-    def result(self, timeout: Optional[float] = None) -> list[R]:
-        """Returns all values. `timeout` limits the whole wait."""
-        return list(self._values(None if timeout is None else time.monotonic() + timeout))
+    def result(self, timeout: Optional[float] = None, *, allow_partial: bool = False) -> list[R]:
+        """Returns all values. `timeout` limits the whole wait, and `allow_partial` is as for one call."""
+        return list(self._values(None if timeout is None else time.monotonic() + timeout, allow_partial))
 
     def stop(self) -> None:
         """Stops the calls that have not ended."""
@@ -149,27 +153,34 @@ class TaskGroup(Generic[R]):
                 stops = map(stop, calls)
             list(stops)
 
-    async def aresult(self, timeout: Optional[float] = None) -> list[R]:
-        return [value async for value in self._avalues(None if timeout is None else time.monotonic() + timeout)]
+    async def aresult(self, timeout: Optional[float] = None, *, allow_partial: bool = False) -> list[R]:
+        deadline = None if timeout is None else time.monotonic() + timeout
+        return [value async for value in self._avalues(deadline, allow_partial)]
 
     async def astop(self) -> None:
         await asyncio.to_thread(self.stop)
 
-    def _values(self, deadline: Optional[float]) -> Iterator[R]:
+    def _values(self, deadline: Optional[float], allow_partial: bool = False) -> Iterator[R]:
         for start in range(0, len(self.calls), _WINDOW):
             window = self.calls[start : start + _WINDOW]
             ready = self._completed(window, 0 if _remaining(deadline) == 0 else 1)
             for call in window:
-                yield call._decode(ready[call.id]) if call.id in ready else call.result(_remaining(deadline))
+                if call.id in ready:
+                    yield call._decode(ready[call.id])
+                else:
+                    yield call.result(_remaining(deadline), allow_partial=allow_partial)
 
-    async def _avalues(self, deadline: Optional[float]) -> AsyncIterator[R]:
+    async def _avalues(self, deadline: Optional[float], allow_partial: bool = False) -> AsyncIterator[R]:
         for start in range(0, len(self.calls), _WINDOW):
             window = self.calls[start : start + _WINDOW]
             with contextlib.suppress(HeroError):  # Raised again below, in order.
                 await window[-1].aresult(0 if _remaining(deadline) == 0 else 1)
             ready = await asyncio.to_thread(self._completed, window, 0)
             for call in window:
-                yield call._decode(ready[call.id]) if call.id in ready else await call.aresult(_remaining(deadline))
+                if call.id in ready:
+                    yield call._decode(ready[call.id])
+                else:
+                    yield await call.aresult(_remaining(deadline), allow_partial=allow_partial)
 
     def _completed(self, window: list[TaskResult[R]], seconds: int) -> dict[str, str]:
         """Fetches the results of short tasks together. `TaskResult.result` handles the rest, and every error."""
@@ -180,9 +191,7 @@ class TaskGroup(Generic[R]):
             results = self._client._calls.batch("job.result", params)
         except HeroError:
             return {}
-        texts = {window[index].id: found["success"] for index, found in results.items() if "success" in found}
-        # `TaskResult.result` also warns if a secret was masked.
-        return {job_id: text for job_id, text in texts.items() if "***" not in text}
+        return {window[index].id: found["success"] for index, found in results.items() if "success" in found}
 
 
 def _remaining(deadline: Optional[float]) -> Optional[float]:

@@ -85,7 +85,8 @@ class App:
 
     :param name: schedules are applied under `tasks-NAME`. Defaults to the runner's name.
     :param pydantic: whether type hints convert arguments and results. Needs the `pydantic` extra.
-    :param time_zone: the zone of the `cron` expressions that name none, such as `Asia/Tokyo`. Defaults to UTC.
+    :param time_zone: the zone of the `cron` expressions that name none, such as `Asia/Tokyo`. Defaults to Django's
+        `TIME_ZONE` in a Django project, and otherwise to UTC.
     :param options: those of `Client`, such as `profile` or `ca_file`. Nothing connects before the first submission.
     """
 
@@ -149,7 +150,7 @@ class App:
         task: Task[Any, Any, Any] = Task(self, function, name, options)
         self._schedules.pop(name, None)
         if timing:
-            self._schedules[name] = _task_schedules.schedule(name, timing, options, task.job(), self._time_zone)
+            self._schedules[name] = _task_schedules.schedule(name, timing, options, task.job())
         if self._pydantic if pydantic is None else pydantic:
             task._hints = Hints(function, name)
         if (earlier := self._registrations.get(name)) and registration.supersedes(earlier):
@@ -178,13 +179,18 @@ class App:
         """Returns the handle of a task that was submitted earlier, by any process. Its result is plain JSON."""
         return self._destination()._handle(job_id)
 
-    def apply_schedules(self, *, dry_run: bool = False, prune: bool = False) -> dict[str, Any]:
+    def apply_schedules(
+        self, *, dry_run: bool = False, prune: Optional[bool] = None, disown: bool = False
+    ) -> dict[str, Any]:
         """Creates or updates the schedules of the periodic tasks. Returns the `changes` and `warnings`.
 
-        :param prune: whether to delete the schedules of tasks that are no longer periodic.
+        :param prune: whether to delete the schedules of tasks that are no longer periodic, or to keep them.
+        :param disown: keeps those schedules, which then no longer belong to the app.
+        :raise WrongState: if there are such schedules, and neither is given. A renamed task would otherwise run twice.
         """
-        schedules = self._schedules.values()
-        return self.client.apply_config(f"tasks-{self.name}", schedules=schedules, dry_run=dry_run, prune=prune)
+        schedules = [_task_schedules.in_zone(definition, self._time_zone) for definition in self._schedules.values()]
+        name = f"tasks-{self.name}"
+        return self.client.apply_config(name, schedules=schedules, dry_run=dry_run, prune=prune, disown=disown)
 
     def set_schedule(
         self,
@@ -205,7 +211,8 @@ class App:
             raise TypeError(f"args must be a list of arguments, got {type(args).__name__}")
         own, job = self._prepare(task, args, kwargs or {})
         _task_failures.split(own, job)  # Checks the handler's name.
-        self._destination()._set_schedule(_task_schedules.schedule(name, given, own._options, job, self._time_zone))
+        definition = _task_schedules.schedule(name, given, own._options, job)
+        self._destination()._set_schedule(_task_schedules.in_zone(definition, self._time_zone))
 
     def delete_schedule(self, name: str) -> bool:
         """Deletes a schedule that `set_schedule` has created, but not its queued calls. Returns whether it existed."""

@@ -208,14 +208,14 @@ class _Result(TaskResult[Any]):
             raise rpc_error(-32002, f"job {self.id} was not submitted in this test")
         return self._calls[self.id]
 
-    def result(self, timeout: Optional[float] = None) -> Any:
+    def result(self, timeout: Optional[float] = None, *, allow_partial: bool = False) -> Any:
         if not self.done():
             raise rpc_error(-32011, f"job {self.id} is {self.status()}; call run() on the test's queue first")
         if "error" in self._call._result:
             raise JobFailed(self._call._result["error"], job_id=self.id) from self._call.exception
         return self._decode(self._call._result["success"])
 
-    async def aresult(self, timeout: Optional[float] = None) -> Any:
+    async def aresult(self, timeout: Optional[float] = None, *, allow_partial: bool = False) -> Any:
         return self.result()
 
     def details(self) -> JobDetails:

@@ -134,8 +134,8 @@ class Job(_JobOptions):
     The ID makes submission idempotent: a job that is submitted twice runs once. It defaults to a random UUID.
     """
 
-    #: Fails a shell script at its first failed command, also in a pipe.
-    strict: Optional[bool] = _option(omits_empty=True)
+    #: `False` runs a script under `/bin/sh`. By default, bash ends it at its first failed command, also in a pipe.
+    strict: Optional[bool] = None
     #: Runs however the jobs in `after` end, with `HERO_RUN_STATUS` and `HERO_FAILED_STEPS`. `stop_matching` spares it.
     always: Optional[bool] = _option(single=True, omits_empty=True)
     #: Completes with an empty result if its last attempt fails.
@@ -146,7 +146,7 @@ class Job(_JobOptions):
     require: Optional[Sequence[str]] = _option(omits_empty=True)
     #: The absolute path in which its command starts.
     directory: Optional[str] = None
-    #: `all` waits for the processes that outlive the command, within the timeout. `main` kills them without a note.
+    #: Processes that outlive the command by 10 seconds fail the job. `all` waits for them, and `main` kills them.
     wait_for: Optional[str] = None
     #: The number of jobs in its array, whose IDs are `NAME.NUMBER`. Retention keeps them all while one is unfinished.
     array_size: Optional[int] = _option(single=True)

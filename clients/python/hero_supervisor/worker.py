@@ -125,6 +125,7 @@ class Worker:
         self._name = name or f"{socket.gethostname()}:{os.getpid()}{suffix}"
         self._concurrency = concurrency
         self._client = AsyncClient(endpoint, key, **options)
+        self._client._calls._transport.patience.outage = 0  # It repeats its own calls, and has to know of an outage.
         self._executors: dict[str, Executor] = {}
         #: In the order of their arrival.
         self._jobs: dict[asyncio.Task[None], _Work] = {}

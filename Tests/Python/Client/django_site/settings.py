@@ -18,5 +18,5 @@ TASKS = {
         "OPTIONS": {"runner": "site", "patience": 60, "defaults": {"timeout": "2m"}, "tasks": OVERRIDES},
     }
 }
-if "USE_TIME_ZONE" in os.environ:
-    TASKS["default"]["OPTIONS"]["time_zone"] = TIME_ZONE
+if "CRON_ZONE" in os.environ:
+    TASKS["default"]["OPTIONS"]["time_zone"] = os.environ["CRON_ZONE"]

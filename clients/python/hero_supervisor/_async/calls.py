@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import contextlib
 import logging
 import math
-import re
 import time
 from collections.abc import Mapping
 from typing import Any, Optional
@@ -13,16 +11,20 @@ from typing import Any, Optional
 from .. import _methods, _patience, _rpc
 from .._job_wait import JobWait
 from ..endpoints import Endpoint
-from ..errors import HeroError, JobFailed
+from ..errors import HeroError, JobFailed, NotFinished, PartialAnswer
 from .streams import sleep
 from .transport import AsyncTransport, Call, Result, log
 
 #: The duration of one long poll, in seconds. Bounding it lets the client detect a dead node.
 LONGEST_WAIT = 10
 
-#: What replaces the dropped output in a result. `job.run` and `job.result` have no field for it.
-_TRUNCATION_MARKER = re.compile(r"\n\[output cut: \d+ bytes beyond max_output_bytes")
-MASK_WARNING = "a secret was replaced by *** in the %s of job %s; write data to an artifact, which is not masked"
+#: They exist to report an outage, so they do not wait through it.
+_PROBES = {"cluster.status", "cluster.problems", "cluster.attention"}
+#: Without a node's part, their results are wrong. The others describe a state, of which a node that is down is a part.
+_NEED_ALL_NODES = {
+    *("jobs.list", "jobs.query", "jobs.count", "jobs.overview", "jobs.stop", "jobs.retry", "jobs.delete"),
+    *("template.runs", "get_runner_logs", "service.logs", "worker.list", "cluster.slots", "node.history"),
+}
 
 
 class AsyncCalls:
@@ -35,9 +37,11 @@ class AsyncCalls:
     async def close(self) -> None:
         await self._transport.close()
 
-    async def answer(self, method: str, params: Any = None, timeout: Optional[float] = None) -> Result:
-        """Makes one call, retrying temporary refusals until `timeout` or, by default, the failover timeout."""
-        repeatable = method in _methods.REPEATABLE
+    async def answer(
+        self, method: str, params: Any = None, timeout: Optional[float] = None, allow_partial: bool = False
+    ) -> Result:
+        """Makes one call, retrying temporary refusals until `timeout` or, by default, for the client's patience."""
+        repeatable, patience = method in _methods.REPEATABLE, self._transport.patience
         start = time.monotonic()
         deadline = None if timeout is None else start + timeout
         call = Call(method, params, repeatable, _rpc.waiting_time(method, params), deadline)
@@ -47,8 +51,8 @@ class AsyncCalls:
                 break
             except HeroError as error:
                 pause = _rpc.pause_before_retry(error, repeatable)
-                if pause is None or time.monotonic() + pause > (deadline or start + self._transport.timeout):
-                    if deadline or not _patience.keeps_trying(self._transport.timeout, error, repeatable):
+                if pause is None or time.monotonic() + pause > (deadline or start + patience.seconds):
+                    if deadline or method in _PROBES or not patience.keeps_trying(error, repeatable, start):
                         raise
                     pause = max(pause or 0, _patience.PAUSE)
             await sleep(pause)
@@ -57,8 +61,11 @@ class AsyncCalls:
             if result.unreachable and result.unreachable != self._unchecked:
                 log.warning("job ids and unique keys are not checked at: %s", ", ".join(result.unreachable))
             self._unchecked = result.unreachable
-        elif result.unreachable:
-            log.warning("the response to %s is incomplete; unreachable nodes: %s", method, ", ".join(result.unreachable))
+        elif result.unreachable and not allow_partial:
+            problem = f"the response to {method} is incomplete; unreachable nodes: {', '.join(result.unreachable)}"
+            if method in _NEED_ALL_NODES:
+                raise PartialAnswer(problem, result.value, result.unreachable)
+            log.warning("%s", problem)
         return result
 
     async def try_once(self, method: str, params: Any, *, waits_for_rate: bool = False) -> Any:
@@ -98,7 +105,14 @@ class AsyncCalls:
             await sleep(1)
 
     async def wait_for_job(
-        self, method: str, params: Mapping[str, Any], job_id: str, seconds: Optional[float], was_submitted: bool = False
+        self,
+        method: str,
+        params: Mapping[str, Any],
+        job_id: str,
+        seconds: Optional[float],
+        *,
+        was_submitted: bool = False,
+        allow_partial: bool = False,
     ) -> str:
         """Calls `job.run` or `job.result`. If a node is lost, keeps waiting for the job by its ID.
 
@@ -112,11 +126,13 @@ class AsyncCalls:
         alternatives = count - 1 if method == "job.result" else 0
         poll = 1 if alternatives else LONGEST_WAIT
         silent: dict[Endpoint, float] = {}
+        options = {"allow_partial": True} if allow_partial else {}
+        failing_since: Optional[float] = None
         while True:
             start = time.monotonic()
             rest = poll if deadline is None else min(max(math.ceil(deadline - start), 0), poll)
             poll = min(2 * poll, LONGEST_WAIT)
-            asked = {**(params if wait.method == method else {"job_id": job_id}), "wait_seconds": rest}
+            asked = {**(params if wait.method == method else {"job_id": job_id}), "wait_seconds": rest, **options}
             call = Call(wait.method, asked, wait.method == "job.result", rest, raises_on_loss=True, silent=silent)
             try:
                 result = (await self._transport.send(call)).value
@@ -127,21 +143,15 @@ class AsyncCalls:
                         raise
                     alternatives -= 1  # The job may have ended in time.
                     continue
+                failing_since = None if isinstance(error, NotFinished) else failing_since or time.monotonic()
                 try:
                     pause = wait.after(error, time.monotonic() - start)
                 except HeroError as final:
-                    if not _patience.keeps_trying(self._transport.timeout, final, True):
+                    if not self._transport.patience.keeps_trying(final, True, failing_since or start):
                         raise
                     pause = _patience.PAUSE
             if pause:
                 await sleep(pause)
         if "error" in result:
             raise JobFailed(result["error"], job_id=job_id)
-        text = str(result["success"])
-        if _TRUNCATION_MARKER.search(text):
-            log.warning("the result of job %s is truncated; raise jobs.max_output_bytes to keep more", job_id)
-        if "***" in text:
-            with contextlib.suppress(HeroError):  # The key may be allowed to run jobs but not to inspect them.
-                if (await self.answer("job.get", {"job_id": job_id})).value.get("masked", {}).get("result"):
-                    log.warning(MASK_WARNING, "result", job_id)
-        return text
+        return str(result["success"])

@@ -11,7 +11,16 @@ from types import TracebackType
 from typing import Any, Optional, Union
 
 from .. import _files, _patience, _profiles, _rpc, _second_job, endpoints
-from ..errors import CannotConnect, ConnectionLost, HeroError, OwnerUnreachable, TimedOut, Unavailable, WrongState
+from ..errors import (
+    CannotConnect,
+    ConnectionLost,
+    HeroError,
+    OwnerUnreachable,
+    PartialAnswer,
+    TimedOut,
+    Unavailable,
+    WrongState,
+)
 from ..types import (
     ENDED,
     ClusterStatus,
@@ -32,7 +41,7 @@ from ..types import (
     scheduled,
     write_time,
 )
-from .calls import LONGEST_WAIT, MASK_WARNING, AsyncCalls
+from .calls import LONGEST_WAIT, AsyncCalls
 from .files import Submissions, download
 from .streams import sleep
 from .transport import AsyncTransport, log
@@ -48,9 +57,11 @@ class AsyncClient:
 
     Calls may run concurrently; each uses its own connection.
 
-    If a node is unreachable or silent for `patience` seconds, the client fails over to the next one, provided that the
-    call is safe to repeat. Temporary refusals are retried for the same time. Failovers are logged as warnings by the
-    `hero_supervisor` logger. In a worker's task, such calls are retried until the task ends, unless `patience` is given.
+    If a node is unreachable or silent for 5 seconds, the client fails over to the next one, provided that the call is
+    safe to repeat. Once a node has answered, such calls also wait through an outage of up to 60 seconds, and in a
+    worker's task until the task ends. The `hero_supervisor` logger reports both as warnings.
+
+    A list or a change of many jobs raises `PartialAnswer` if it lacks a node's part, unless `allow_partial` is set.
 
     :param endpoint: one or more of `HOST:PORT`, `http://HOST:PORT`, `https://HOST:PORT` and `unix:PATH`. Defaults to
         HERO_ENDPOINTS, then to the local node.
@@ -59,6 +70,7 @@ class AsyncClient:
     :param ca_file: a PEM file of trusted certificate authorities. Defaults to HERO_CA_FILE, then to the system's.
     :param tls_certificate: a PEM file with the client certificate. Defaults to HERO_TLS_CERTIFICATE.
     :param tls_key: a PEM file with its private key. Defaults to HERO_TLS_KEY.
+    :param patience: the seconds that replace both of those limits. With 0, no call waits through an outage.
     :param profile: a profile saved by `hero-supervisor profile add`, which supplies what the arguments and variables
         leave open. Defaults to HERO_PROFILE, then to the current profile. Its key goes only to its own endpoints.
     """
@@ -79,7 +91,7 @@ class AsyncClient:
         is_secure = any(endpoint.is_secure for endpoint in found)
         ca = saved.ca if saved else None
         tls = endpoints.tls_context(ca_file, tls_certificate, tls_key, environment, ca) if is_secure else None
-        self._calls = AsyncCalls(AsyncTransport(found, key, tls, patience))
+        self._calls = AsyncCalls(AsyncTransport(found, key, tls, _patience.Patience(patience, found)))
         self._submissions = Submissions()
 
     async def __aenter__(self) -> "AsyncClient":
@@ -96,33 +108,39 @@ class AsyncClient:
 
     # Any method
 
-    async def call(self, method: str, params: Any = None, *, timeout: Optional[float] = None) -> Any:
+    async def call(
+        self, method: str, params: Any = None, *, timeout: Optional[float] = None, allow_partial: bool = False
+    ) -> Any:
         """Calls any method of the API, and returns its result as JSON.
 
         To wait for a job, prefer `run` and `result`, which survive the loss of a node.
 
         :param params: a list or a dictionary, as described in docs/reference/api.md.
         :param timeout: the overall limit in seconds. Without it, only the per-node timeouts apply.
+        :param allow_partial: accepts a response that lacks the part of a node that is down.
         """
-        return (await self._calls.answer(method, params, timeout)).value
+        return (await self._calls.answer(method, params, timeout, allow_partial)).value
 
     # Jobs
 
-    async def run(self, job: Job, *, wait_seconds: Optional[float] = None) -> str:
+    async def run(self, job: Job, *, wait_seconds: Optional[float] = None, allow_partial: bool = False) -> str:
         """Runs a job and returns its result. The wait survives the loss of any node.
 
-        Repeating the call with the same job ID returns the same result without running the job again. If the
-        result is truncated, a warning is logged and `get` reports `truncated`.
+        Repeating the call with the same job ID returns the same result without running the job again.
 
         :param wait_seconds: how long to wait before raising `NotFinished`. The job keeps running.
+        :param allow_partial: returns what was kept of a result that is not whole.
         :raise JobFailed: when the job ends without success.
+        :raise PartialResult: when it has completed, but its result was truncated or masked, or is not UTF-8.
         """
         (encoded,) = await self._submissions.encode(self.call, [job])
-        return await self._calls.wait_for_job("job.run", {"job": encoded}, job.id, wait_seconds)
+        params = {"job": encoded, "defaults": True}
+        return await self._calls.wait_for_job("job.run", params, job.id, wait_seconds, allow_partial=allow_partial)
 
-    async def result(self, job_id: str, *, wait_seconds: Optional[float] = None) -> str:
+    async def result(self, job_id: str, *, wait_seconds: Optional[float] = None, allow_partial: bool = False) -> str:
         """Waits for a job as `run` does, and returns its result."""
-        return await self._calls.wait_for_job("job.result", {"job_id": job_id}, job_id, wait_seconds)
+        params = {"job_id": job_id}
+        return await self._calls.wait_for_job("job.result", params, job_id, wait_seconds, allow_partial=allow_partial)
 
     async def submit(self, job: Job) -> str:
         """Creates and starts a job without waiting for it, and returns its ID. Idempotent."""
@@ -136,25 +154,27 @@ class AsyncClient:
         return job.id
 
     async def submit_many(
-        self, jobs: Iterable[Job], *, start: bool = True, atomic: bool = False
+        self, jobs: Iterable[Job], *, start: bool = True, atomic: bool = False, allow_partial: bool = False
     ) -> list[dict[str, Any]]:
         """Creates up to 10,000 jobs, and starts them in this order.
 
-        Returns `{"id"}` for each job, plus an `error` object if the job was refused.
+        Returns `{"id"}` for each job.
 
         :param atomic: whether none is created if one is refused.
+        :param allow_partial: returns the refused jobs too, each with an `error` object.
+        :raise PartialAnswer: if a job was refused. Its `result` is that list.
         """
         params: dict[str, Any] = {"jobs": await self._submissions.encode(self.call, jobs), "start": start}
         if atomic:
             params["atomic"] = True
-        return list(await self.call("jobs.submit", params))
+        return _outcomes(await self.call("jobs.submit", params), allow_partial)
 
-    async def start_many(self, job_ids: Iterable[str]) -> list[dict[str, Any]]:
+    async def start_many(self, job_ids: Iterable[str], *, allow_partial: bool = False) -> list[dict[str, Any]]:
         """Enqueues jobs that were created. The result is like that of `submit_many`."""
-        return list(await self.call("jobs.start", {"ids": _names(job_ids)}))
+        return _outcomes(await self.call("jobs.start", {"ids": _names(job_ids)}), allow_partial)
 
     async def stop_matching(
-        self, filters: Mapping[str, Any], *, dry_run: bool = False, force: bool = False
+        self, filters: Mapping[str, Any], *, dry_run: bool = False, force: bool = False, allow_partial: bool = False
     ) -> dict[str, Any]:
         """Stops the jobs that match the filters (see `jobs`).
 
@@ -165,7 +185,7 @@ class AsyncClient:
         call handles, and any `notes`, whose `message` tells what was left out or added. `dry_run` changes nothing, and
         also returns the `plan` for `stop_planned`.
         """
-        return await self._act("jobs.stop", filters, dry_run, **({"force": True} if force else {}))
+        return await self._act("jobs.stop", filters, dry_run, allow_partial, **({"force": True} if force else {}))
 
     async def retry_matching(
         self,
@@ -174,6 +194,7 @@ class AsyncClient:
         dry_run: bool = False,
         timeout: Optional[float] = None,
         skip_stopped: bool = False,
+        allow_partial: bool = False,
     ) -> dict[str, Any]:
         """Retries the failed jobs that match, the clean-ups after them, and each run that has no failed step left.
 
@@ -181,11 +202,14 @@ class AsyncClient:
         Jobs that someone stopped have failed too; `skip_stopped` leaves them out.
         After an outage, filter by `ended_from`, since `created_from` leaves out the older jobs that failed in it.
         """
-        return await self._act("jobs.retry", filters, dry_run, **_retry_fields(timeout, skip_stopped))
+        return await self._act("jobs.retry", filters, dry_run, allow_partial, **_retry_fields(timeout, skip_stopped))
 
-    async def stop_many(self, job_ids: Iterable[str], *, dry_run: bool = False, force: bool = False) -> dict[str, Any]:
+    async def stop_many(
+        self, job_ids: Iterable[str], *, dry_run: bool = False, force: bool = False, allow_partial: bool = False
+    ) -> dict[str, Any]:
         """Stops up to 10,000 jobs and runs, dependents first. The rest is as for `stop_matching`."""
-        return dict(await self.call("jobs.stop", {"ids": _names(job_ids), "dry_run": dry_run, "force": force}))
+        params = {"ids": _names(job_ids), "dry_run": dry_run, "force": force}
+        return dict(await self.call("jobs.stop", params, allow_partial=allow_partial))
 
     async def retry_many(
         self,
@@ -194,27 +218,38 @@ class AsyncClient:
         dry_run: bool = False,
         timeout: Optional[float] = None,
         skip_stopped: bool = False,
+        allow_partial: bool = False,
     ) -> dict[str, Any]:
         """Retries up to 10,000 jobs and runs, dependencies first. The rest is as for `retry_matching`."""
         params = {"ids": _names(job_ids), "dry_run": dry_run, **_retry_fields(timeout, skip_stopped)}
-        return dict(await self.call("jobs.retry", params))
+        return dict(await self.call("jobs.retry", params, allow_partial=allow_partial))
 
-    async def stop_planned(self, plan: Iterable[Mapping[str, Any]], *, force: bool = False) -> dict[str, Any]:
+    async def stop_planned(
+        self, plan: Iterable[Mapping[str, Any]], *, force: bool = False, allow_partial: bool = False
+    ) -> dict[str, Any]:
         """Stops the jobs in the `plan` of a dry run, and no others. Pass the same `force` as to the dry run."""
-        return dict(await self.call("jobs.stop", {"plan": [dict(entry) for entry in plan], "force": force}))
+        params = {"plan": [dict(entry) for entry in plan], "force": force}
+        return dict(await self.call("jobs.stop", params, allow_partial=allow_partial))
 
-    async def retry_planned(self, plan: Iterable[Mapping[str, Any]], *, timeout: Optional[float] = None) -> dict[str, Any]:
+    async def retry_planned(
+        self, plan: Iterable[Mapping[str, Any]], *, timeout: Optional[float] = None, allow_partial: bool = False
+    ) -> dict[str, Any]:
         """Retries the jobs in the `plan` of a dry run, and no others. One whose status has changed is `refused`."""
         params = {"plan": [dict(entry) for entry in plan], **_retry_fields(timeout)}
-        return dict(await self.call("jobs.retry", params))
+        return dict(await self.call("jobs.retry", params, allow_partial=allow_partial))
 
-    async def delete_matching(self, filters: Mapping[str, Any], *, dry_run: bool = False) -> dict[str, Any]:
+    async def delete_matching(
+        self, filters: Mapping[str, Any], *, dry_run: bool = False, allow_partial: bool = False
+    ) -> dict[str, Any]:
         """Deletes the finished jobs that match. Parameters and result are as for `stop_matching`."""
-        return await self._act("jobs.delete", filters, dry_run)
+        return await self._act("jobs.delete", filters, dry_run, allow_partial)
 
-    async def _act(self, method: str, filters: Mapping[str, Any], dry_run: bool, **fields: float) -> dict[str, Any]:
+    async def _act(
+        self, method: str, filters: Mapping[str, Any], dry_run: bool, allow_partial: bool, **fields: float
+    ) -> dict[str, Any]:
         written = {name: write_time(value) for name, value in filters.items()}
-        return dict(await self.call(method, {"filter": written, "dry_run": dry_run, **fields}))
+        params = {"filter": written, "dry_run": dry_run, **fields}
+        return dict(await self.call(method, params, allow_partial=allow_partial))
 
     async def _call_within_rate(self, method: str, params: dict[str, Any]) -> None:
         """Waits once for the key's rate limit, which this client's own extra lookups may have used up."""
@@ -229,7 +264,7 @@ class AsyncClient:
     async def create(self, job: Job) -> str:
         """Records a job, and returns its id; `start` queues it."""
         (encoded,) = await self._submissions.encode(self.call, [job])
-        return str(await self.call("jobs.create", {"job": encoded}))
+        return str(await self.call("jobs.create", {"job": encoded, "defaults": True}))
 
     async def start(self, job_id: str) -> None:
         """Enqueues a created job. Does nothing if it is already queued or running."""
@@ -286,6 +321,7 @@ class AsyncClient:
         search: Optional[str] = None,
         ran_on: Optional[str] = None,
         ended_from: Union[datetime, str, None] = None,
+        allow_partial: bool = False,
     ) -> AsyncIterator[JobDetails]:
         """Iterates over the jobs that match all filters, newest first, fetching pages on demand.
 
@@ -309,6 +345,7 @@ class AsyncClient:
                 ended_from=ended_from,
                 view="summary" if fields is None else None,
                 cursor=cursor,
+                allow_partial=allow_partial,
             )
             for job in page.jobs:
                 yield job
@@ -332,6 +369,7 @@ class AsyncClient:
         search: Optional[str] = None,
         ran_on: Optional[str] = None,
         ended_from: Union[datetime, str, None] = None,
+        allow_partial: bool = False,
     ) -> JobPage:
         """One page of `jobs`.
 
@@ -356,13 +394,16 @@ class AsyncClient:
             "cursor": cursor,
             "limit": limit,
         }
-        answer = await self._calls.answer("jobs.query", _given(filters))
+        answer = await self._calls.answer("jobs.query", _given(filters), allow_partial=allow_partial)
         jobs = [JobDetails.read(job) for job in answer.value["jobs"]]
         return JobPage(jobs, answer.value["next"], answer.unreachable, answer.value.get("view"))
 
-    async def overview(self, *, runner: Optional[str] = None, sample: Optional[int] = None) -> dict[str, Any]:
+    async def overview(
+        self, *, runner: Optional[str] = None, sample: Optional[int] = None, allow_partial: bool = False
+    ) -> dict[str, Any]:
         """Returns `counts` by state, the `oldest_wait`, and the newest `sample` `failures` grouped by reason."""
-        return dict(await self.call("jobs.overview", _given({"runner": runner, "sample": sample})))
+        params = _given({"runner": runner, "sample": sample})
+        return dict(await self.call("jobs.overview", params, allow_partial=allow_partial))
 
     async def count_jobs(
         self,
@@ -374,19 +415,21 @@ class AsyncClient:
         created_from: Union[datetime, str, None] = None,
         created_before: Union[datetime, str, None] = None,
         limit: Optional[int] = None,
+        allow_partial: bool = False,
     ) -> dict[str, Any]:
         """Returns `counts` by state, and in `capped` the states whose count stopped at `limit` (default 10,000)."""
         filters = {"runner": runner, "status": status, "caller_id": caller_id, "context_id": context_id, "limit": limit}
         times = {"created_from": write_time(created_from), "created_before": write_time(created_before)}
-        return dict(await self.call("jobs.count", _given({**filters, **times})))
+        return dict(await self.call("jobs.count", _given({**filters, **times}), allow_partial=allow_partial))
 
-    async def workers(self, runner: Optional[str] = None) -> list[dict[str, Any]]:
+    async def workers(self, runner: Optional[str] = None, *, allow_partial: bool = False) -> list[dict[str, Any]]:
         """Lists remote workers with their executors, running jobs and last contact."""
-        return list((await self.call("worker.list", _given({"runner": runner})))["workers"])
+        result = await self.call("worker.list", _given({"runner": runner}), allow_partial=allow_partial)
+        return list(result["workers"])
 
-    async def list_jobs(self) -> list[Job]:
+    async def list_jobs(self, *, allow_partial: bool = False) -> list[Job]:
         """All jobs with all their fields, in one answer; `jobs` reads many of them page by page."""
-        return [Job.read(job) for job in await self.call("jobs.list")]
+        return [Job.read(job) for job in await self.call("jobs.list", allow_partial=allow_partial)]
 
     # Files and secrets
 
@@ -459,7 +502,7 @@ class AsyncClient:
                 log.warning("the %s of job %s is truncated; raise jobs.max_output_bytes to keep more", stream, job_id)
                 has_warned = True
             if part.masked and stream == "stdout":
-                log.warning(MASK_WARNING, stream, job_id)
+                log.warning("a secret was replaced by *** in the stdout of job %s; artifacts are not masked", job_id)
             if part.data:
                 yield part.data
             if part.eof or not part.data and not follow:
@@ -614,9 +657,10 @@ class AsyncClient:
     async def runner_status(self, name: str) -> RunnerStatus:
         return RunnerStatus.read(await self.call("get_runner_status", [name]))
 
-    async def runner_logs(self, name: str, lines: int = 100) -> list[LogLine]:
+    async def runner_logs(self, name: str, lines: int = 100, *, allow_partial: bool = False) -> list[LogLine]:
         """The last lines that the jobs of a runner wrote, the oldest first."""
-        return [LogLine.read(line) for line in await self.call("get_runner_logs", [name, lines])]
+        found = await self.call("get_runner_logs", [name, lines], allow_partial=allow_partial)
+        return [LogLine.read(line) for line in found]
 
     async def runner_statuses(self) -> list[RunnerStatus]:
         return [RunnerStatus.read(status) for status in await self.call("get_all_runner_status")]
@@ -685,7 +729,7 @@ class AsyncClient:
         templates: Optional[Iterable[Mapping[str, Any]]] = None,
         runner_defaults: Optional[Mapping[str, Any]] = None,
         dry_run: bool = False,
-        prune: bool = False,
+        prune: Optional[bool] = None,
         adopt: Optional[str] = None,
         disown: bool = False,
         services_only: bool = False,
@@ -697,10 +741,12 @@ class AsyncClient:
         wait for services to start. A runner's new `code` is not uploaded or used: the result lists it in `deployments`,
         for `deploy_runner`.
 
+        :param prune: whether to delete the entries of this name that are no longer given, or to keep them.
         :param adopt: a former name, whose entries are taken over.
         :param disown: entries of this name that are no longer given lose their owner, instead of being deleted.
         :param services_only: changes only runner defaults, runners and services, and completes no deployment.
         :param deployments: maps each runner to the token of the deployment that this call continues.
+        :raise WrongState: if a schedule or a service is no longer given, without `prune` or `disown`.
         """
         lists = {"runners": [dict(item) for item in runners], "schedules": [dict(item) for item in schedules]}
         if webhooks is not None:
@@ -709,7 +755,7 @@ class AsyncClient:
             lists["services"] = [dict(item) for item in services]
         if templates is not None:
             lists["templates"] = [dict(item) for item in templates]
-        params = {"name": name, **lists, "dry_run": dry_run, "prune": prune}
+        params = {"name": name, **lists, "dry_run": dry_run, **_given({"prune": prune})}
         if runner_defaults is not None:
             params["runner_defaults"] = dict(runner_defaults)
         if adopt is not None:
@@ -741,12 +787,11 @@ class AsyncClient:
         params: Optional[Mapping[str, Mapping[str, Any]]] = None,
         runner: Optional[str] = None,
         description: Optional[str] = None,
-        strict: bool = False,
+        strict: Optional[bool] = None,
     ) -> dict[str, Any]:
         """Creates or replaces a template, which has either a `job` or `steps`."""
         fields = {"job": job, "steps": steps, "params": params, "runner": runner, "description": description}
-        given = {key: value for key, value in fields.items() if value is not None}
-        return dict(await self.call("template.set", {"name": name, **given, **({"strict": True} if strict else {})}))
+        return dict(await self.call("template.set", _given({"name": name, **fields, "strict": strict})))
 
     async def template(self, name: str) -> dict[str, Any]:
         """Returns a template with its `job` or `steps`."""
@@ -775,9 +820,9 @@ class AsyncClient:
         run = await self.call("template.run", {key: value for key, value in fields.items() if value is not None})
         return str(run["id"])
 
-    async def template_runs(self, name: str, *, limit: int = 20) -> list[dict[str, Any]]:
+    async def template_runs(self, name: str, *, limit: int = 20, allow_partial: bool = False) -> list[dict[str, Any]]:
         """Returns a template's latest runs, newest first."""
-        result = await self.call("template.runs", {"name": name, "limit": limit})
+        result = await self.call("template.runs", {"name": name, "limit": limit}, allow_partial=allow_partial)
         return [dict(run) for run in result["runs"]]
 
     async def delete_template(self, name: str) -> None:
@@ -856,13 +901,14 @@ class AsyncClient:
         node: Optional[str] = None,
         replica: Optional[int] = None,
         cursor: Optional[Mapping[str, int]] = None,
+        allow_partial: bool = False,
     ) -> dict[str, Any]:
         """Returns the last `lines`, or those after the `cursor` of an earlier result.
 
         If a node's tail exceeds 1 MiB, only its end is returned, and `truncated` is the cursor for all of it.
         """
         params = {"name": name, "tail": tail, "node": node, "replica": replica, "cursor": cursor}
-        return dict(await self.call("service.logs", params))
+        return dict(await self.call("service.logs", params, allow_partial=allow_partial))
 
     # The cluster
 
@@ -881,13 +927,13 @@ class AsyncClient:
         """Returns the `items` that the dashboard and `status` list, or only those about one schedule."""
         return dict(await self.call("cluster.attention", _given({"schedule": schedule})))
 
-    async def cluster_slots(self) -> list[dict[str, Any]]:
+    async def cluster_slots(self, *, allow_partial: bool = False) -> list[dict[str, Any]]:
         """Returns the used and total slots of each live member."""
-        return list(await self.call("cluster.slots", []))
+        return list(await self.call("cluster.slots", [], allow_partial=allow_partial))
 
-    async def node_history(self, node: Optional[str] = None) -> dict[str, Any]:
+    async def node_history(self, node: Optional[str] = None, *, allow_partial: bool = False) -> dict[str, Any]:
         """Returns per-minute job statistics of the last hour, for one node or for all."""
-        return dict(await self.call("node.history", [node] if node else []))
+        return dict(await self.call("node.history", [node] if node else [], allow_partial=allow_partial))
 
     async def webhooks(self) -> list[dict[str, Any]]:
         """Returns each node's webhooks and their delivery status."""
@@ -1075,6 +1121,15 @@ class AsyncClient:
 def _names(names: Iterable[str]) -> list[str]:
     """Treats a string as one name instead of a sequence of letters."""
     return [names] if isinstance(names, str) else list(names)
+
+
+def _outcomes(outcomes: list[dict[str, Any]], allow_partial: bool) -> list[dict[str, Any]]:
+    refused = [outcome for outcome in outcomes if "error" in outcome]
+    if refused and not allow_partial:
+        first = min(refused, key=lambda one: (one["error"].get("data") or {}).get("cause") == "refused_with_others")
+        problem = f"{len(refused)} of {len(outcomes)} jobs were refused, such as {first.get('id')}"
+        raise PartialAnswer(f"{problem}: {first['error']['message']}", outcomes)
+    return outcomes
 
 
 def _retry_fields(timeout: Optional[float], skip_stopped: bool = False) -> dict[str, Any]:

@@ -21,7 +21,7 @@ class PacedTransport(AsyncTransport):
     """
 
     def __init__(self, model: AsyncTransport) -> None:
-        super().__init__(model.endpoints, model._key, model._tls, model.timeout)
+        super().__init__(model.endpoints, model._key, model._tls, model.patience)
         self._opening = dict.fromkeys(self.endpoints, 0)
         self._waiting: dict[Endpoint, dict[asyncio.Future[None], None]] = {endpoint: {} for endpoint in self.endpoints}
 

@@ -12,7 +12,16 @@ from types import TracebackType
 from typing import Any, Optional, Union
 
 from .. import _files, _patience, _profiles, _rpc, _second_job, endpoints
-from ..errors import CannotConnect, ConnectionLost, HeroError, OwnerUnreachable, TimedOut, Unavailable, WrongState
+from ..errors import (
+    CannotConnect,
+    ConnectionLost,
+    HeroError,
+    OwnerUnreachable,
+    PartialAnswer,
+    TimedOut,
+    Unavailable,
+    WrongState,
+)
 from ..types import (
     ENDED,
     ClusterStatus,
@@ -33,7 +42,7 @@ from ..types import (
     scheduled,
     write_time,
 )
-from .calls import LONGEST_WAIT, MASK_WARNING, Calls
+from .calls import LONGEST_WAIT, Calls
 from .files import Submissions, download
 from .streams import sleep
 from .transport import Transport, log
@@ -49,9 +58,11 @@ class Client:
 
     Calls may run concurrently; each uses its own connection.
 
-    If a node is unreachable or silent for `patience` seconds, the client fails over to the next one, provided that the
-    call is safe to repeat. Temporary refusals are retried for the same time. Failovers are logged as warnings by the
-    `hero_supervisor` logger. In a worker's task, such calls are retried until the task ends, unless `patience` is given.
+    If a node is unreachable or silent for 5 seconds, the client fails over to the next one, provided that the call is
+    safe to repeat. Once a node has answered, such calls also wait through an outage of up to 60 seconds, and in a
+    worker's task until the task ends. The `hero_supervisor` logger reports both as warnings.
+
+    A list or a change of many jobs raises `PartialAnswer` if it lacks a node's part, unless `allow_partial` is set.
 
     :param endpoint: one or more of `HOST:PORT`, `http://HOST:PORT`, `https://HOST:PORT` and `unix:PATH`. Defaults to
         HERO_ENDPOINTS, then to the local node.
@@ -60,6 +71,7 @@ class Client:
     :param ca_file: a PEM file of trusted certificate authorities. Defaults to HERO_CA_FILE, then to the system's.
     :param tls_certificate: a PEM file with the client certificate. Defaults to HERO_TLS_CERTIFICATE.
     :param tls_key: a PEM file with its private key. Defaults to HERO_TLS_KEY.
+    :param patience: the seconds that replace both of those limits. With 0, no call waits through an outage.
     :param profile: a profile saved by `hero-supervisor profile add`, which supplies what the arguments and variables
         leave open. Defaults to HERO_PROFILE, then to the current profile. Its key goes only to its own endpoints.
     """
@@ -80,7 +92,7 @@ class Client:
         is_secure = any(endpoint.is_secure for endpoint in found)
         ca = saved.ca if saved else None
         tls = endpoints.tls_context(ca_file, tls_certificate, tls_key, environment, ca) if is_secure else None
-        self._calls = Calls(Transport(found, key, tls, patience))
+        self._calls = Calls(Transport(found, key, tls, _patience.Patience(patience, found)))
         self._submissions = Submissions()
 
     def __enter__(self) -> "Client":
@@ -97,33 +109,39 @@ class Client:
 
     # Any method
 
-    def call(self, method: str, params: Any = None, *, timeout: Optional[float] = None) -> Any:
+    def call(
+        self, method: str, params: Any = None, *, timeout: Optional[float] = None, allow_partial: bool = False
+    ) -> Any:
         """Calls any method of the API, and returns its result as JSON.
 
         To wait for a job, prefer `run` and `result`, which survive the loss of a node.
 
         :param params: a list or a dictionary, as described in docs/reference/api.md.
         :param timeout: the overall limit in seconds. Without it, only the per-node timeouts apply.
+        :param allow_partial: accepts a response that lacks the part of a node that is down.
         """
-        return (self._calls.answer(method, params, timeout)).value
+        return (self._calls.answer(method, params, timeout, allow_partial)).value
 
     # Jobs
 
-    def run(self, job: Job, *, wait_seconds: Optional[float] = None) -> str:
+    def run(self, job: Job, *, wait_seconds: Optional[float] = None, allow_partial: bool = False) -> str:
         """Runs a job and returns its result. The wait survives the loss of any node.
 
-        Repeating the call with the same job ID returns the same result without running the job again. If the
-        result is truncated, a warning is logged and `get` reports `truncated`.
+        Repeating the call with the same job ID returns the same result without running the job again.
 
         :param wait_seconds: how long to wait before raising `NotFinished`. The job keeps running.
+        :param allow_partial: returns what was kept of a result that is not whole.
         :raise JobFailed: when the job ends without success.
+        :raise PartialResult: when it has completed, but its result was truncated or masked, or is not UTF-8.
         """
         (encoded,) = self._submissions.encode(self.call, [job])
-        return self._calls.wait_for_job("job.run", {"job": encoded}, job.id, wait_seconds)
+        params = {"job": encoded, "defaults": True}
+        return self._calls.wait_for_job("job.run", params, job.id, wait_seconds, allow_partial=allow_partial)
 
-    def result(self, job_id: str, *, wait_seconds: Optional[float] = None) -> str:
+    def result(self, job_id: str, *, wait_seconds: Optional[float] = None, allow_partial: bool = False) -> str:
         """Waits for a job as `run` does, and returns its result."""
-        return self._calls.wait_for_job("job.result", {"job_id": job_id}, job_id, wait_seconds)
+        params = {"job_id": job_id}
+        return self._calls.wait_for_job("job.result", params, job_id, wait_seconds, allow_partial=allow_partial)
 
     def submit(self, job: Job) -> str:
         """Creates and starts a job without waiting for it, and returns its ID. Idempotent."""
@@ -137,25 +155,27 @@ class Client:
         return job.id
 
     def submit_many(
-        self, jobs: Iterable[Job], *, start: bool = True, atomic: bool = False
+        self, jobs: Iterable[Job], *, start: bool = True, atomic: bool = False, allow_partial: bool = False
     ) -> list[dict[str, Any]]:
         """Creates up to 10,000 jobs, and starts them in this order.
 
-        Returns `{"id"}` for each job, plus an `error` object if the job was refused.
+        Returns `{"id"}` for each job.
 
         :param atomic: whether none is created if one is refused.
+        :param allow_partial: returns the refused jobs too, each with an `error` object.
+        :raise PartialAnswer: if a job was refused. Its `result` is that list.
         """
         params: dict[str, Any] = {"jobs": self._submissions.encode(self.call, jobs), "start": start}
         if atomic:
             params["atomic"] = True
-        return list(self.call("jobs.submit", params))
+        return _outcomes(self.call("jobs.submit", params), allow_partial)
 
-    def start_many(self, job_ids: Iterable[str]) -> list[dict[str, Any]]:
+    def start_many(self, job_ids: Iterable[str], *, allow_partial: bool = False) -> list[dict[str, Any]]:
         """Enqueues jobs that were created. The result is like that of `submit_many`."""
-        return list(self.call("jobs.start", {"ids": _names(job_ids)}))
+        return _outcomes(self.call("jobs.start", {"ids": _names(job_ids)}), allow_partial)
 
     def stop_matching(
-        self, filters: Mapping[str, Any], *, dry_run: bool = False, force: bool = False
+        self, filters: Mapping[str, Any], *, dry_run: bool = False, force: bool = False, allow_partial: bool = False
     ) -> dict[str, Any]:
         """Stops the jobs that match the filters (see `jobs`).
 
@@ -166,7 +186,7 @@ class Client:
         call handles, and any `notes`, whose `message` tells what was left out or added. `dry_run` changes nothing, and
         also returns the `plan` for `stop_planned`.
         """
-        return self._act("jobs.stop", filters, dry_run, **({"force": True} if force else {}))
+        return self._act("jobs.stop", filters, dry_run, allow_partial, **({"force": True} if force else {}))
 
     def retry_matching(
         self,
@@ -175,6 +195,7 @@ class Client:
         dry_run: bool = False,
         timeout: Optional[float] = None,
         skip_stopped: bool = False,
+        allow_partial: bool = False,
     ) -> dict[str, Any]:
         """Retries the failed jobs that match, the clean-ups after them, and each run that has no failed step left.
 
@@ -182,11 +203,14 @@ class Client:
         Jobs that someone stopped have failed too; `skip_stopped` leaves them out.
         After an outage, filter by `ended_from`, since `created_from` leaves out the older jobs that failed in it.
         """
-        return self._act("jobs.retry", filters, dry_run, **_retry_fields(timeout, skip_stopped))
+        return self._act("jobs.retry", filters, dry_run, allow_partial, **_retry_fields(timeout, skip_stopped))
 
-    def stop_many(self, job_ids: Iterable[str], *, dry_run: bool = False, force: bool = False) -> dict[str, Any]:
+    def stop_many(
+        self, job_ids: Iterable[str], *, dry_run: bool = False, force: bool = False, allow_partial: bool = False
+    ) -> dict[str, Any]:
         """Stops up to 10,000 jobs and runs, dependents first. The rest is as for `stop_matching`."""
-        return dict(self.call("jobs.stop", {"ids": _names(job_ids), "dry_run": dry_run, "force": force}))
+        params = {"ids": _names(job_ids), "dry_run": dry_run, "force": force}
+        return dict(self.call("jobs.stop", params, allow_partial=allow_partial))
 
     def retry_many(
         self,
@@ -195,27 +219,38 @@ class Client:
         dry_run: bool = False,
         timeout: Optional[float] = None,
         skip_stopped: bool = False,
+        allow_partial: bool = False,
     ) -> dict[str, Any]:
         """Retries up to 10,000 jobs and runs, dependencies first. The rest is as for `retry_matching`."""
         params = {"ids": _names(job_ids), "dry_run": dry_run, **_retry_fields(timeout, skip_stopped)}
-        return dict(self.call("jobs.retry", params))
+        return dict(self.call("jobs.retry", params, allow_partial=allow_partial))
 
-    def stop_planned(self, plan: Iterable[Mapping[str, Any]], *, force: bool = False) -> dict[str, Any]:
+    def stop_planned(
+        self, plan: Iterable[Mapping[str, Any]], *, force: bool = False, allow_partial: bool = False
+    ) -> dict[str, Any]:
         """Stops the jobs in the `plan` of a dry run, and no others. Pass the same `force` as to the dry run."""
-        return dict(self.call("jobs.stop", {"plan": [dict(entry) for entry in plan], "force": force}))
+        params = {"plan": [dict(entry) for entry in plan], "force": force}
+        return dict(self.call("jobs.stop", params, allow_partial=allow_partial))
 
-    def retry_planned(self, plan: Iterable[Mapping[str, Any]], *, timeout: Optional[float] = None) -> dict[str, Any]:
+    def retry_planned(
+        self, plan: Iterable[Mapping[str, Any]], *, timeout: Optional[float] = None, allow_partial: bool = False
+    ) -> dict[str, Any]:
         """Retries the jobs in the `plan` of a dry run, and no others. One whose status has changed is `refused`."""
         params = {"plan": [dict(entry) for entry in plan], **_retry_fields(timeout)}
-        return dict(self.call("jobs.retry", params))
+        return dict(self.call("jobs.retry", params, allow_partial=allow_partial))
 
-    def delete_matching(self, filters: Mapping[str, Any], *, dry_run: bool = False) -> dict[str, Any]:
+    def delete_matching(
+        self, filters: Mapping[str, Any], *, dry_run: bool = False, allow_partial: bool = False
+    ) -> dict[str, Any]:
         """Deletes the finished jobs that match. Parameters and result are as for `stop_matching`."""
-        return self._act("jobs.delete", filters, dry_run)
+        return self._act("jobs.delete", filters, dry_run, allow_partial)
 
-    def _act(self, method: str, filters: Mapping[str, Any], dry_run: bool, **fields: float) -> dict[str, Any]:
+    def _act(
+        self, method: str, filters: Mapping[str, Any], dry_run: bool, allow_partial: bool, **fields: float
+    ) -> dict[str, Any]:
         written = {name: write_time(value) for name, value in filters.items()}
-        return dict(self.call(method, {"filter": written, "dry_run": dry_run, **fields}))
+        params = {"filter": written, "dry_run": dry_run, **fields}
+        return dict(self.call(method, params, allow_partial=allow_partial))
 
     def _call_within_rate(self, method: str, params: dict[str, Any]) -> None:
         """Waits once for the key's rate limit, which this client's own extra lookups may have used up."""
@@ -230,7 +265,7 @@ class Client:
     def create(self, job: Job) -> str:
         """Records a job, and returns its id; `start` queues it."""
         (encoded,) = self._submissions.encode(self.call, [job])
-        return str(self.call("jobs.create", {"job": encoded}))
+        return str(self.call("jobs.create", {"job": encoded, "defaults": True}))
 
     def start(self, job_id: str) -> None:
         """Enqueues a created job. Does nothing if it is already queued or running."""
@@ -287,6 +322,7 @@ class Client:
         search: Optional[str] = None,
         ran_on: Optional[str] = None,
         ended_from: Union[datetime, str, None] = None,
+        allow_partial: bool = False,
     ) -> Iterator[JobDetails]:
         """Iterates over the jobs that match all filters, newest first, fetching pages on demand.
 
@@ -310,6 +346,7 @@ class Client:
                 ended_from=ended_from,
                 view="summary" if fields is None else None,
                 cursor=cursor,
+                allow_partial=allow_partial,
             )
             for job in page.jobs:
                 yield job
@@ -333,6 +370,7 @@ class Client:
         search: Optional[str] = None,
         ran_on: Optional[str] = None,
         ended_from: Union[datetime, str, None] = None,
+        allow_partial: bool = False,
     ) -> JobPage:
         """One page of `jobs`.
 
@@ -357,13 +395,16 @@ class Client:
             "cursor": cursor,
             "limit": limit,
         }
-        answer = self._calls.answer("jobs.query", _given(filters))
+        answer = self._calls.answer("jobs.query", _given(filters), allow_partial=allow_partial)
         jobs = [JobDetails.read(job) for job in answer.value["jobs"]]
         return JobPage(jobs, answer.value["next"], answer.unreachable, answer.value.get("view"))
 
-    def overview(self, *, runner: Optional[str] = None, sample: Optional[int] = None) -> dict[str, Any]:
+    def overview(
+        self, *, runner: Optional[str] = None, sample: Optional[int] = None, allow_partial: bool = False
+    ) -> dict[str, Any]:
         """Returns `counts` by state, the `oldest_wait`, and the newest `sample` `failures` grouped by reason."""
-        return dict(self.call("jobs.overview", _given({"runner": runner, "sample": sample})))
+        params = _given({"runner": runner, "sample": sample})
+        return dict(self.call("jobs.overview", params, allow_partial=allow_partial))
 
     def count_jobs(
         self,
@@ -375,19 +416,21 @@ class Client:
         created_from: Union[datetime, str, None] = None,
         created_before: Union[datetime, str, None] = None,
         limit: Optional[int] = None,
+        allow_partial: bool = False,
     ) -> dict[str, Any]:
         """Returns `counts` by state, and in `capped` the states whose count stopped at `limit` (default 10,000)."""
         filters = {"runner": runner, "status": status, "caller_id": caller_id, "context_id": context_id, "limit": limit}
         times = {"created_from": write_time(created_from), "created_before": write_time(created_before)}
-        return dict(self.call("jobs.count", _given({**filters, **times})))
+        return dict(self.call("jobs.count", _given({**filters, **times}), allow_partial=allow_partial))
 
-    def workers(self, runner: Optional[str] = None) -> list[dict[str, Any]]:
+    def workers(self, runner: Optional[str] = None, *, allow_partial: bool = False) -> list[dict[str, Any]]:
         """Lists remote workers with their executors, running jobs and last contact."""
-        return list((self.call("worker.list", _given({"runner": runner})))["workers"])
+        result = self.call("worker.list", _given({"runner": runner}), allow_partial=allow_partial)
+        return list(result["workers"])
 
-    def list_jobs(self) -> list[Job]:
+    def list_jobs(self, *, allow_partial: bool = False) -> list[Job]:
         """All jobs with all their fields, in one answer; `jobs` reads many of them page by page."""
-        return [Job.read(job) for job in self.call("jobs.list")]
+        return [Job.read(job) for job in self.call("jobs.list", allow_partial=allow_partial)]
 
     # Files and secrets
 
@@ -460,7 +503,7 @@ class Client:
                 log.warning("the %s of job %s is truncated; raise jobs.max_output_bytes to keep more", stream, job_id)
                 has_warned = True
             if part.masked and stream == "stdout":
-                log.warning(MASK_WARNING, stream, job_id)
+                log.warning("a secret was replaced by *** in the stdout of job %s; artifacts are not masked", job_id)
             if part.data:
                 yield part.data
             if part.eof or not part.data and not follow:
@@ -615,9 +658,10 @@ class Client:
     def runner_status(self, name: str) -> RunnerStatus:
         return RunnerStatus.read(self.call("get_runner_status", [name]))
 
-    def runner_logs(self, name: str, lines: int = 100) -> list[LogLine]:
+    def runner_logs(self, name: str, lines: int = 100, *, allow_partial: bool = False) -> list[LogLine]:
         """The last lines that the jobs of a runner wrote, the oldest first."""
-        return [LogLine.read(line) for line in self.call("get_runner_logs", [name, lines])]
+        found = self.call("get_runner_logs", [name, lines], allow_partial=allow_partial)
+        return [LogLine.read(line) for line in found]
 
     def runner_statuses(self) -> list[RunnerStatus]:
         return [RunnerStatus.read(status) for status in self.call("get_all_runner_status")]
@@ -686,7 +730,7 @@ class Client:
         templates: Optional[Iterable[Mapping[str, Any]]] = None,
         runner_defaults: Optional[Mapping[str, Any]] = None,
         dry_run: bool = False,
-        prune: bool = False,
+        prune: Optional[bool] = None,
         adopt: Optional[str] = None,
         disown: bool = False,
         services_only: bool = False,
@@ -698,10 +742,12 @@ class Client:
         wait for services to start. A runner's new `code` is not uploaded or used: the result lists it in `deployments`,
         for `deploy_runner`.
 
+        :param prune: whether to delete the entries of this name that are no longer given, or to keep them.
         :param adopt: a former name, whose entries are taken over.
         :param disown: entries of this name that are no longer given lose their owner, instead of being deleted.
         :param services_only: changes only runner defaults, runners and services, and completes no deployment.
         :param deployments: maps each runner to the token of the deployment that this call continues.
+        :raise WrongState: if a schedule or a service is no longer given, without `prune` or `disown`.
         """
         lists = {"runners": [dict(item) for item in runners], "schedules": [dict(item) for item in schedules]}
         if webhooks is not None:
@@ -710,7 +756,7 @@ class Client:
             lists["services"] = [dict(item) for item in services]
         if templates is not None:
             lists["templates"] = [dict(item) for item in templates]
-        params = {"name": name, **lists, "dry_run": dry_run, "prune": prune}
+        params = {"name": name, **lists, "dry_run": dry_run, **_given({"prune": prune})}
         if runner_defaults is not None:
             params["runner_defaults"] = dict(runner_defaults)
         if adopt is not None:
@@ -742,12 +788,11 @@ class Client:
         params: Optional[Mapping[str, Mapping[str, Any]]] = None,
         runner: Optional[str] = None,
         description: Optional[str] = None,
-        strict: bool = False,
+        strict: Optional[bool] = None,
     ) -> dict[str, Any]:
         """Creates or replaces a template, which has either a `job` or `steps`."""
         fields = {"job": job, "steps": steps, "params": params, "runner": runner, "description": description}
-        given = {key: value for key, value in fields.items() if value is not None}
-        return dict(self.call("template.set", {"name": name, **given, **({"strict": True} if strict else {})}))
+        return dict(self.call("template.set", _given({"name": name, **fields, "strict": strict})))
 
     def template(self, name: str) -> dict[str, Any]:
         """Returns a template with its `job` or `steps`."""
@@ -776,9 +821,9 @@ class Client:
         run = self.call("template.run", {key: value for key, value in fields.items() if value is not None})
         return str(run["id"])
 
-    def template_runs(self, name: str, *, limit: int = 20) -> list[dict[str, Any]]:
+    def template_runs(self, name: str, *, limit: int = 20, allow_partial: bool = False) -> list[dict[str, Any]]:
         """Returns a template's latest runs, newest first."""
-        result = self.call("template.runs", {"name": name, "limit": limit})
+        result = self.call("template.runs", {"name": name, "limit": limit}, allow_partial=allow_partial)
         return [dict(run) for run in result["runs"]]
 
     def delete_template(self, name: str) -> None:
@@ -857,13 +902,14 @@ class Client:
         node: Optional[str] = None,
         replica: Optional[int] = None,
         cursor: Optional[Mapping[str, int]] = None,
+        allow_partial: bool = False,
     ) -> dict[str, Any]:
         """Returns the last `lines`, or those after the `cursor` of an earlier result.
 
         If a node's tail exceeds 1 MiB, only its end is returned, and `truncated` is the cursor for all of it.
         """
         params = {"name": name, "tail": tail, "node": node, "replica": replica, "cursor": cursor}
-        return dict(self.call("service.logs", params))
+        return dict(self.call("service.logs", params, allow_partial=allow_partial))
 
     # The cluster
 
@@ -882,13 +928,13 @@ class Client:
         """Returns the `items` that the dashboard and `status` list, or only those about one schedule."""
         return dict(self.call("cluster.attention", _given({"schedule": schedule})))
 
-    def cluster_slots(self) -> list[dict[str, Any]]:
+    def cluster_slots(self, *, allow_partial: bool = False) -> list[dict[str, Any]]:
         """Returns the used and total slots of each live member."""
-        return list(self.call("cluster.slots", []))
+        return list(self.call("cluster.slots", [], allow_partial=allow_partial))
 
-    def node_history(self, node: Optional[str] = None) -> dict[str, Any]:
+    def node_history(self, node: Optional[str] = None, *, allow_partial: bool = False) -> dict[str, Any]:
         """Returns per-minute job statistics of the last hour, for one node or for all."""
-        return dict(self.call("node.history", [node] if node else []))
+        return dict(self.call("node.history", [node] if node else [], allow_partial=allow_partial))
 
     def webhooks(self) -> list[dict[str, Any]]:
         """Returns each node's webhooks and their delivery status."""
@@ -1076,6 +1122,15 @@ class Client:
 def _names(names: Iterable[str]) -> list[str]:
     """Treats a string as one name instead of a sequence of letters."""
     return [names] if isinstance(names, str) else list(names)
+
+
+def _outcomes(outcomes: list[dict[str, Any]], allow_partial: bool) -> list[dict[str, Any]]:
+    refused = [outcome for outcome in outcomes if "error" in outcome]
+    if refused and not allow_partial:
+        first = min(refused, key=lambda one: (one["error"].get("data") or {}).get("cause") == "refused_with_others")
+        problem = f"{len(refused)} of {len(outcomes)} jobs were refused, such as {first.get('id')}"
+        raise PartialAnswer(f"{problem}: {first['error']['message']}", outcomes)
+    return outcomes
 
 
 def _retry_fields(timeout: Optional[float], skip_stopped: bool = False) -> dict[str, Any]:

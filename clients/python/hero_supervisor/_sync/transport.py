@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any, Optional
 
 from .. import _http, _methods, _rpc, _sockets
+from .._patience import Patience
 from ..endpoints import Endpoint
 from ..errors import CannotConnect, ConnectionLost, HeroError, InvalidAnswer, RPCError, TimedOut, Unavailable
 from .streams import Stream, sleep
@@ -68,11 +69,10 @@ class Transport:
     """
 
     def __init__(
-        self, endpoints: Sequence[Endpoint], key: Optional[str], tls: Optional[ssl.SSLContext], timeout: float
+        self, endpoints: Sequence[Endpoint], key: Optional[str], tls: Optional[ssl.SSLContext], patience: Patience
     ) -> None:
         self.endpoints = endpoints
-        #: How many seconds an endpoint may be silent before the next one is asked.
-        self.timeout = timeout
+        self.patience, self.timeout = patience, patience.timeout
         self._key = key
         self._tls = tls
         self._preferred = 0
@@ -105,13 +105,14 @@ class Transport:
                     untried = [n for n in untried if call.silent.get(self.endpoints[n], 0) <= time.monotonic()]
                     self._preferred = untried[0] if is_down and untried else number
                 if not untried or is_over or not _rpc.can_fail_over(error, call.repeatable):
-                    raise failure from None
+                    raise failure from failure.__cause__
                 if endpoint not in self._failing:
                     log.warning("%s; failing over to %s", error, self.endpoints[untried[0]])
                 self._failing.add(endpoint)
             else:
                 self._preferred = number
                 self._failing.discard(endpoint)
+                self.patience.note_success()
                 return result
 
     def _ask_last(self, endpoint: Endpoint, call: Call) -> Result:
@@ -195,6 +196,7 @@ class Transport:
                 self._pool[endpoint].append((stream, time.monotonic()))
             else:
                 stream.close()
+        self.patience.has_answered = True
         return answer
 
     def _connection(self, endpoint: Endpoint, deadline: Optional[float]) -> Stream:

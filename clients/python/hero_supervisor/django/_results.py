@@ -14,7 +14,7 @@ from django.conf import settings
 from django.utils import timezone
 
 from .._task_names import qualified_name
-from ..errors import NotFound
+from ..errors import NotFound, PartialResult
 from ..task_results import TaskResult
 from ..types import JobDetails
 from . import _times
@@ -23,10 +23,20 @@ from ._api import SUCCESSFUL, Status, base
 _STATUS = {"created": Status.READY, "queued": Status.READY, "running": Status.RUNNING, "completed": SUCCESSFUL}
 
 
+class Result(base.TaskResult):
+    """A task whose value was masked has succeeded, so only reading that value raises."""
+
+    @property
+    def return_value(self) -> Any:
+        if isinstance(value := super().return_value, PartialResult):
+            raise value
+        return value
+
+
 def new_result(task: Any, job_id: str, args: Any, kwargs: Any) -> Any:
     times = dict.fromkeys(["enqueued_at", "started_at", "last_attempted_at", "finished_at"])
     call = {"task": task, "args": args, "kwargs": kwargs, "backend": task.backend}
-    return base.TaskResult(id=job_id, status=Status.READY, errors=[], worker_ids=[], **call, **times)
+    return Result(id=job_id, status=Status.READY, errors=[], worker_ids=[], **call, **times)
 
 
 def update(result: Any, **fields: Any) -> None:
@@ -57,9 +67,18 @@ def fill(result: Any, job: JobDetails, call: TaskResult[Any]) -> None:
         errors=[_error(attempt.reason, _stderr(call, attempt.attempt)) for attempt in failed],
     )
     if job.status == "completed":
-        update(result, _return_value=json.loads(job.result["success"]) if job.result else call.result())
+        update(result, _return_value=_value(job, call))
     elif job.result and not failed:
         result.errors.append(_error(job.result["error"], ""))
+
+
+def _value(job: JobDetails, call: TaskResult[Any]) -> Any:
+    if job.result and not (job.masked or {}).get("result"):
+        return json.loads(job.result["success"])
+    try:
+        return call.result()
+    except PartialResult as error:
+        return error
 
 
 def _stderr(call: TaskResult[Any], attempt: int) -> str:
