@@ -44,6 +44,15 @@ package struct RunnerWriter: Sendable {
         throw JSONRPCError.unauthorized(
           "the configuration limits the executors of runner \"\(name)\", so another queue needs an admin key")
       }
+      // A runner that was dropped from the configuration file has left its secrets behind.
+      guard
+        access.isAdmin || host.wasRemoved(name) || host.isConfigured(name, queue: queue)
+          || secrets.names(of: name).isEmpty
+      else {
+        throw JSONRPCError.unauthorized(
+          "a former runner \"\(name)\" has left secrets, so its name needs an admin key; choose another name, "
+            + "or delete them with `runner remove`")
+      }
       // The limit comes first, so that the runner never exists without it.
       let granted = host.catalog[name].executors ?? []
       if let executors = try await limit(for: access)?.limiting(overrides.executors, over: granted) {
