@@ -16,7 +16,8 @@ WRONG_STATE = -32003
 
 def can_read(node, path, runner="default", key=KEY):
     payload = f"if cat {path} >/dev/null; then echo yes; else echo no; fi"
-    return node.respond("job.run", {"job": job(uuid.uuid4().hex, runner, payload)}, key)["result"] == {"success": "yes\n"}
+    result = node.respond("job.run", {"job": job(uuid.uuid4().hex, runner, payload)}, key)["result"]
+    return {"yes\n": True, "no\n": False}[result["success"]]
 
 
 def is_confined(node, runner="default"):

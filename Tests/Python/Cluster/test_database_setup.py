@@ -130,7 +130,8 @@ def test_the_system_s_authorities_imply_verification_wherever_they_are_named(san
     }[source]
     url = server.database()[1] + query
     assert "certificate verify failed" in set_up(Machine(sandbox, "n1"), "init", "--postgres", url, **variables)
-    assert set_up(Machine(sandbox, "n2"), "init", "--postgres", url, SSL_CERT_FILE=server.certificate, **variables) == ""
+    variables["SSL_CERT_FILE"] = str(server.certificate)
+    assert set_up(Machine(sandbox, "n2"), "init", "--postgres", url, **variables) == ""
 
 
 def test_a_node_that_asks_for_the_system_s_authorities_never_connects_in_plain_text(sandbox, new_store):

@@ -101,7 +101,8 @@ def test_the_node_s_user_and_root_need_no_key(node, uid):
 
 def test_a_websocket_has_the_rights_of_its_user(node):
     async def responses(uid):
-        async with websockets.connect(f"ws://{node.address}/ws", sock=connect(node, uid), open_timeout=PATIENCE) as link:
+        url = f"ws://{node.address}/ws"
+        async with websockets.connect(url, sock=connect(node, uid), open_timeout=PATIENCE) as link:
             found = []
             for method in "list_runners", "jobs.list", "events.subscribe":
                 await link.send(request(method))
