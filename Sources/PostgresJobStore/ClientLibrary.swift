@@ -22,5 +22,5 @@ public enum ClientLibrary {
 
 /// The functions of libpq: `libpq.status` is `PQstatus`. Call them only if `ClientLibrary.problem` is `nil`.
 ///
-/// An incremental build does not notice a change to the list of functions in `shim.h`, so touch this file with it.
+/// An incremental build does not notice a change to the list in `shim.h`, so touch every file that uses `libpq`.
 let libpq = ClientLibrary.loaded.functions
