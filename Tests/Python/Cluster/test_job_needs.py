@@ -270,7 +270,7 @@ def test_a_step_that_fails_away_from_its_dependency_gets_a_hint(node):
         "reader": {"payload": "false", "input_from": ["a"], "require": ["node=n2"]},
         "away": {"payload": "false", "after": ["a"], "require": ["node=n2"]},
     }
-    (node.sandbox.path / "split").write_text(json.dumps({"require": ["node=n1"], "steps": steps}))
+    (node.sandbox.path / "split").write_text(json.dumps({"require": ["node=n1"], "sequential": False, "steps": steps}))
     done = node.cli("job", "run", "--pipeline", "split", "--id", "split", check=False)
     for text in done.stderr, node.cli("job", "show", "split.away").stderr:
         assert all(part in text for part in ("split.away ran on n2, but split.a on n1", "input_from", "[node=n1]"))

@@ -172,7 +172,9 @@ def test_removing_a_formerly_configured_runner_deletes_its_secrets(sandbox, stor
     node.start()
     assert len(node.call("secret.list")) == 1
     key, runner = node.call("key.create", name="k", scopes=["register"])["key"], {"name": "r", "queue": "r"}
-    assert "has left secrets" in node.respond("register_runner", runner, key)["error"]["message"]
+    # In PostgreSQL, the runner itself remains.
+    if "sqlite" in store:
+        assert "has left secrets" in node.respond("register_runner", runner, key)["error"]["message"]
     node.call("remove_runner", actor_id="r")
     assert node.call("secret.list") == []
     assert error_code(node, "remove_runner", actor_id="r") == -32002
