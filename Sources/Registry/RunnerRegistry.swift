@@ -148,7 +148,7 @@ public actor RunnerRegistry {
     releases = ReleaseControl(core, router, deployments, code, clusterWorker, submissions, self.jobs)
     problems = ProblemMonitor(
       core, router, reported, membership, context.schedules, jobs.reasons, localLeases, spool,
-      parts: [hosting.health, releases, core.serviceKeeper, clusterWorker])
+      parts: [hosting.health, releases, core.serviceKeeper, clusterWorker, OutdatedMembers(core, ownership)])
     workKeeper = WorkKeeper(core, clusterWork, clusterWorker)
   }
 

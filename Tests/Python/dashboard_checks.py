@@ -89,7 +89,7 @@ def shows_failures(page):
     page.go("#/")
     page.sees("Latest failures", "exit status 3: no such table: <b>users</b>")
     page.click("exit status 3: no such table: <b>users</b>")
-    page.sees("Attempts", "History", "5 min (runner default)")
+    page.sees("Attempts", "History", "24 h (runner default)")
 
 
 def follows_and_stops(page):
@@ -489,7 +489,8 @@ def retries_groups(page):
 
 def edits_schedules(page):
     """Fields that the form does not offer are kept."""
-    job = {"runner": "r", "payload": "echo old", "args": ["a b"], "limit": {"key": "k", "concurrency": 2}, "max_attempts": 2}
+    job = {"runner": "r", "payload": "echo old", "args": ["a b"], "limit": {"key": "k", "concurrency": 2}, "max_attempts": 2,
+           "retry_on": []}
     before = call("schedule.create", name="yearly", cron="0 0 1 7 *", time_zone="Asia/Tokyo", overlap="skip",
                   jitter_seconds=9, job=job)
     page.go("#/schedules")

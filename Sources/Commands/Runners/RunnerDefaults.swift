@@ -22,11 +22,10 @@ extension NodeConnection {
   }
 
   /// Describes a job's timeout. The runner may be gone or unreachable, which is no error.
-  /// - Parameter advice: added if the runner's default applies.
-  func timeoutText(of job: JSON, advice: String = "") async -> String {
+  func timeoutText(of job: JSON) async -> String {
     if let own = job["timeout"]?.doubleValue, own > 0 { return TimeoutText.text(own) }
     let settings = try? await silent.call("runner.get", ["name": .string(job[cell: "runner"])], timeout: .seconds(5))
     guard let seconds = settings?["default_timeout_seconds"]?.doubleValue else { return "runner default" }
-    return "\(seconds > 0 ? TimeoutText.text(seconds) : "none") (runner default\(advice))"
+    return "\(seconds > 0 ? TimeoutText.text(seconds) : "none") (runner default)"
   }
 }

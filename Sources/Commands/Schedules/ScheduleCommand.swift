@@ -73,8 +73,6 @@ struct ScheduleCreate: AsyncParsableCommand {
     try await options.send("schedule.create", name: name, job: job, client)
     await flags.retry.warnIfReplacing(.none, of: "", job: job, on: node)
     guard !client.json else { return }
-    let timeout = await node.timeoutText(of: .object(job), advice: "; change it with --timeout")
-    StandardStreams.error("job timeout: \(timeout)\n")
     await SchedulePlacement.report(runners: [JSON.object(job)[cell: "runner"]], client)
   }
 }

@@ -30,6 +30,8 @@ public struct RunnerSettings: Hashable, Sendable {
   public var backoff = Backoff()
   /// The timeout for jobs whose own `timeout` is 0; 0 here means no limit.
   public var defaultTimeoutSeconds: Double
+  /// `defaultTimeoutSeconds` unless it is set: long enough for ordinary work, and still the end of a job that hangs.
+  public static let standardTimeoutSeconds = 86_400.0
   /// Who executes its jobs.
   public var workers = RunnerWorkers.local
   /// How long a remote worker's lease lasts without renewal, within `JobLease.lengths`.
@@ -55,7 +57,7 @@ public struct RunnerSettings: Hashable, Sendable {
   public init(
     name: RunnerName, queue: QueueName, concurrency: Int = 1, executors: Set<ExecutorName>? = nil,
     onNodeLoss: NodeLossPolicy = .requeue, maxAttempts: Int = 3, retryOn: Set<RetryCondition>? = nil,
-    defaultTimeoutSeconds: Double = 300
+    defaultTimeoutSeconds: Double = standardTimeoutSeconds
   ) {
     self.name = name
     self.queue = queue

@@ -20,9 +20,11 @@ extension Problem {
     package static let jobStarving = Kind(rawValue: "job_starving")
     package static let jobStuck = Kind(rawValue: "job_stuck")
     package static let jobsFailing = Kind(rawValue: "jobs_failing")
+    package static let jobsUnconfined = Kind(rawValue: "jobs_unconfined")
     package static let joinTokenExpiring = Kind(rawValue: "join_token_expiring")
     package static let leaseTooShort = Kind(rawValue: "lease_too_short")
     package static let linkDown = Kind(rawValue: "link_down")
+    package static let memberOutdated = Kind(rawValue: "member_outdated")
     package static let nodeAlone = Kind(rawValue: "node_alone")
     package static let nodeDown = Kind(rawValue: "node_down")
     package static let nodeFailsJobs = Kind(rawValue: "node_fails_jobs")
@@ -34,6 +36,7 @@ extension Problem {
     package static let retentionFailing = Kind(rawValue: "retention_failing")
     package static let runLost = Kind(rawValue: "run_lost")
     package static let runOutOfOrder = Kind(rawValue: "run_out_of_order")
+    package static let runnerBlocked = Kind(rawValue: "runner_blocked")
     package static let runnerStopped = Kind(rawValue: "runner_stopped")
     package static let runnerUnavailable = Kind(rawValue: "runner_unavailable")
     package static let scheduleBlocked = Kind(rawValue: "schedule_blocked")
@@ -89,9 +92,11 @@ extension Problem.Kind {
     .jobStarving: Row("A job in queue {subject} has long waited for resources"),
     .jobStuck: Row("Job {subject} is still running long after its timeout", see: { .job($0) }),
     .jobsFailing: Row("The jobs of {subject} keep failing"),
+    .jobsUnconfined: Row("Jobs on {subject} can gain an admin's rights"),
     .joinTokenExpiring: Row("Join token {subject} needs a successor"),
     .leaseTooShort: Row("Running work was killed when a node lost the database"),
     .linkDown: Row("{nodes} cannot reach {subject}", patience: brief, see: { .node($0) }),
+    .memberOutdated: Row("{subject} is not upgraded yet", patience: brief, see: { .node($0) }),
     .nodeAlone: Row("{subject} has no peers", patience: brief),
     .nodeDown: Row("{subject} is down"),
     .nodeFailsJobs: Row("{subject} fails jobs that succeed elsewhere"),
@@ -104,6 +109,8 @@ extension Problem.Kind {
     .retentionFailing: Row("Retention is failing on {nodes}"),
     .runLost: Row("Run {subject} is on a lost node"),
     .runOutOfOrder: Row("Run {subject} follows a later run", see: { .job($0) }),
+    .runnerBlocked: Row(
+      "Runner {subject} is blocked by jobs without a timeout", isCritical: true, see: { .runner($0) }),
     // That is deliberate at first, and probably forgotten after an hour.
     .runnerStopped: Row("Runner {subject} is stopped", patience: Int(TestDelays.capped(60) * 60), see: { .runner($0) }),
     .runnerUnavailable: Row("Runner {subject} is unavailable to {nodes}", isCritical: true, see: { .runner($0) }),

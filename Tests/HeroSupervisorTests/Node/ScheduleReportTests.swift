@@ -70,14 +70,14 @@ struct ScheduleReportTests {
     withExtendedLifetime(directory) {}
   }
 
-  @Test func `the command takes job flags, prints the timeout and rounds nothing`() async throws {
-    let node = try await FakeNode { _ in ["default_timeout_seconds": 300] }
+  @Test func `the command takes job flags and rounds nothing`() async throws {
+    let node = try await FakeNode { _ in ["name": "s"] }
     for (every, status) in [("1500ms", 2), ("5min", 0)] {
       let outcome = try await CommandLineTool.run(
         "schedule", "create", "s", "-r", "r", "--every", every, "--env", "A=b", "--priority", "5", "--endpoint",
         node.endpoint, "-", input: "date")
       #expect(outcome.status == status, "\(outcome)")
-      #expect("\(outcome)".contains(status == 0 ? "job timeout: 300 s" : "whole number of seconds"), "\(outcome)")
+      #expect("\(outcome)".contains("whole number of seconds") == (status != 0), "\(outcome)")
     }
     let sent = node.calls.filter { $0.method == "schedule.create" }.map(\.params)
     let job: JSON = ["runner": "r", "env_vars": ["A": "b"], "priority": 5, "payload": "date"]

@@ -30,6 +30,35 @@ def test_a_job_long_past_its_timeout_is_a_problem_and_can_be_stopped(sandbox, st
     wait_for("the problem to end", lambda: not problems(node, "job_stuck"))
 
 
+def test_a_runner_that_jobs_without_a_timeout_block_is_a_problem(sandbox):
+    cluster = Cluster(sandbox, {"sqlite": {}}, 1, {"jobs": {"slots": 5, "drain_seconds": 0}}, SHORTEST_DELAYS)
+    [node] = cluster.nodes
+    for name in "local", "stated", "alone":
+        cluster.runner(name, node)
+    cluster.runner("patient", node, default_timeout_seconds=86_400)
+    cluster.runner("remote", node, workers="remote", lease_seconds=600)
+    cluster.runner("spread", node, workers="cluster")
+    # The last runner gets the last of the node's slots.
+    for name in "remote", "local", "stated", "alone", "patient", "spread":
+        submit(node, job(name, name, "sleep 600", timeout=3600 * (name == "stated")))
+        if name == "remote":
+            node.call("work.fetch", runner=name, worker="hung")
+        wait_for(f"the start of {name}", lambda name=name: status(node, name) == "running")
+        if name != "alone":
+            submit(node, job(f"behind-{name}", name, "true"))
+    assert not problems(node, "runner_blocked")
+
+    def blocked():
+        return {each["subject"]: each["cause"] for each in problems(node, "runner_blocked")}
+
+    wait_for(lambda: f"three problems: {blocked()}", lambda: "spread" in blocked())
+    assert {name: f"job {name} has run" in cause for name, cause in blocked().items()} == dict.fromkeys(
+        ["local", "remote", "spread"], True
+    )
+    node.call("job.stop", job_id="local")
+    wait_for("the recovery", lambda: "local" not in blocked())
+
+
 def test_rows_that_no_node_holds_are_recovered(sandbox, new_store):
     store = new_store("postgres")
     cluster, url = Cluster(sandbox, store, 2), store["postgres"]["url"]
