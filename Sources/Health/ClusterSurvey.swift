@@ -113,6 +113,14 @@ package actor ClusterSurvey: NodeActor {
     return (Array(minutes.dropFirst(min(leadingIdleMinutes, minutes.count - 1))), answers.unreachable)
   }
 
+  /// Returns the recent losses of the members that report them in time, sorted by node.
+  package func dataLosses() async -> [DataLoss] {
+    let ownership = view.ownership
+    let nodes = ownership.present.filter { ownership.supports(.newDefaults, $0) }.sorted()
+    let answers = await router.askAll(nodes, within: .seconds(1)) { try await $0.call(Calls.dataLosses) }
+    return Array(answers.values.joined())
+  }
+
   /// This node's space. It does not wait for I/O.
   package func space() async -> NodeSpace { await core.ownSpace() }
 

@@ -51,7 +51,7 @@ extension NodeSpace: WireValue {
 package final class VolumeGauge: Sendable {
   private let latest = Mutex<Volume?>(nil)
 
-  var volume: Volume? { latest.withLock { $0 } }
+  package var volume: Volume? { latest.withLock { $0 } }
 
   /// May block.
   package func measure(_ path: String) {

@@ -4,7 +4,7 @@ public struct Retention: Sendable {
   public var days: Double
   /// The maximum number of finished jobs to keep; the oldest are deleted first.
   public var maximumJobs: Int
-  /// The most live data to keep, in bytes. The node applies this limit, not the store.
+  /// The most live data to keep, in bytes; `nil` for the default. The node applies this limit, not the store.
   package var maximumBytes: Int?
   /// How many of the most recent job steps stay in a node's event log.
   public var events: Int

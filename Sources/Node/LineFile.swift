@@ -14,6 +14,8 @@ final class LineFile: Sendable {
   struct Statistics: Sendable {
     var writtenLines = 0
     var lostLines = 0
+    /// Why the latest of them was lost.
+    var lossReason = ""
   }
 
   /// Appends a line's final form, with its line feed, to a block.
@@ -152,6 +154,7 @@ final class LineFile: Sendable {
     failures.noteFailure(to: "write the \(name)", reason)
     let total: Int? = state.withLock { state in
       state.statistics.lostLines += count
+      state.statistics.lossReason = reason
       guard state.errorLogThrottle.admit() != nil else { return nil }
       return state.statistics.lostLines
     }

@@ -27,8 +27,9 @@ final class LineTarget: Sendable {
     }
     // Without O_NONBLOCK, opening a device might block forever.
     let flags = O_RDWR | O_APPEND | O_CLOEXEC | O_NONBLOCK | O_NOCTTY
+    Self.createIfMissing(path, mode: mode)
+    // For a file system without hard links.
     let created = open(path, flags | O_CREAT | O_EXCL, mode)
-    // The node's umask would keep a log shipper out.
     if created >= 0 { fchmod(created, mode) }
     let opened = created >= 0 || errno != EEXIST ? created : open(path, flags | O_CREAT, mode)
     guard opened >= 0 else { throw FileBytes.Failure(path: path, code: errno) }
@@ -37,6 +38,21 @@ final class LineTarget: Sendable {
       throw FileBytes.Failure(path: path, reason: "is not a regular file", code: EINVAL)
     }
     unfinished.withLock { $0 = ([], -1) }
+  }
+
+  /// Gives a new file its name only once it has its mode. The node's umask would keep a log shipper out, which opens a
+  /// file when it appears, and does not try again.
+  private static func createIfMissing(_ path: String, mode: mode_t) {
+    if access(path, F_OK) == 0 { return }
+    let name = path.utf8.lastIndex(of: UInt8(ascii: "/")).map(path.utf8.index(after:)) ?? path.startIndex
+    // Hidden, so that a shipper's wildcard does not match it.
+    let draft = "\(path[..<name]).\(path[name...]).new"
+    unlink(draft)
+    let descriptor = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
+    guard descriptor >= 0 else { return }
+    if fchmod(descriptor, mode) == 0 { _ = link(draft, path) }
+    close(descriptor)
+    unlink(draft)
   }
 
   deinit { if case .file = place { close(descriptor) } }

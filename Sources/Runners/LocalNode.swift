@@ -20,6 +20,7 @@ package actor LocalNode {
   package nonisolated let measurements: JobMeasurements
   package nonisolated let failingJobs: FailingJobs
   package nonisolated let leaseLosses = Mutex(LeaseLosses())
+  package nonisolated let dataLosses = Mutex(DataLosses())
   /// When this node last took runners whose owner had failed.
   package nonisolated let lastAdoption = Mutex<ContinuousClock.Instant?>(nil)
   package nonisolated let loop: EventLoop

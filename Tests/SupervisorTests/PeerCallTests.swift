@@ -362,6 +362,9 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
   try await peer.returning(true) { try await node.call(Calls.awaitArrivals, surveyed) }
   let space = NodeSpace(node: usage.node, store: StoreSpace(bytes: 9, isFull: true), volume: Volume(free: 1, total: 20))
   try await peer.returning(space) { try await node.call(Calls.diskSpace) }
+  var losses = DataLosses()
+  losses.add(3, of: .output, on: usage.node, reason: "slow")
+  try await peer.returning(losses.recent()) { try await node.call(Calls.dataLosses) }
   try await peer.returning([JobID(trusted: "a")]) { try await node.call(Calls.neededJobs, [JobID(trusted: "a")]) }
   let oldest: QueueWait? = QueueWait(runner: surveyed, since: Timestamp(milliseconds: 1), milliseconds: 2)
   try await peer.returning(oldest) { try await node.call(Calls.oldestWait, [surveyed]) }

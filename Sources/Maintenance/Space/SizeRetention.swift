@@ -7,9 +7,22 @@ import Logging
 struct SizeRetention: NodeComponent {
   let core: NodeCore
   let store: any FullJobStore
-  let limit: Int?
+  /// `nil` for the default, which depends on the disk.
+  let configured: Int?
 
   private static let rangeSizes = 80...10_000
+  private static let leastDefault = 100 << 20
+
+  /// The limit of an embedded store without the setting. The rest of the disk is for workspaces, and for what jobs
+  /// write between two sweeps. The store's own growth does not change it, since that takes as much free space as it adds.
+  static func defaultLimit(fileBytes: Int, freeBytes: Int) -> Int { max(leastDefault, (fileBytes + freeBytes) / 4 * 3) }
+
+  /// A database server does not report its free space, and so has no default.
+  private func limit(for space: StoreSpace) -> Int? {
+    if let configured { return configured }
+    guard core.store.asEmbedded != nil, let bytes = space.bytes, let volume = core.disk.volume else { return nil }
+    return Self.defaultLimit(fileBytes: bytes, freeBytes: volume.free)
+  }
 
   /// Runs until it is cancelled.
   func run() async {
@@ -35,18 +48,25 @@ struct SizeRetention: NodeComponent {
     // Until the node has joined, it does not know its peers.
     guard core.lifecycle.phase == .open else { return .zero }
     var (count, time) = (0, Duration.zero)
-    if let limit, (space.bytes ?? .max) - space.reusableBytes > limit {
+    if let limit = limit(for: space), (space.bytes ?? .max) - space.reusableBytes > limit {
       let sweep = SizeSweep(store: store, jobsPerRange: jobsPerRange) { try await dependencies(among: $0) }
       let start = ContinuousClock.now
       let measured = try await sweep.measure()
       time = start.duration(to: .now)
       count = try await sweep.shrink(measured, to: limit)
-    }
-    if count > 0 {
-      core.logger.info("deleted finished jobs under retention.max_bytes", metadata: ["jobs": "\(count)"])
+      if count > 0 { report(count, limit: limit) }
     }
     if count > 0 || space.isFull { try await files.sweep() }
     return time
+  }
+
+  private func report(_ count: Int, limit: Int) {
+    core.logger.info("deleted finished jobs under retention.max_bytes", metadata: ["jobs": "\(count)"])
+    let reason =
+      configured == nil
+      ? "the store may use \(sizeText(limit)) of its disk; to keep more, free some space or set retention.max_bytes"
+      : "the store may use \(sizeText(limit)); to keep more, raise retention.max_bytes"
+    local.dataLosses.withLock { $0.add(count, of: .history, on: node, reason: reason) }
   }
 
   private func dependencies(among ids: [JobID]) async throws -> [JobID] {

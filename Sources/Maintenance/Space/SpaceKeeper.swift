@@ -10,6 +10,7 @@ package struct SpaceKeeper: NodeComponent {
 
   /// Measures the file system of `path`, and keeps the store's live data within `maximumBytes`, until the node stops.
   /// It also makes the retention of an embedded store spare what the peers need.
+  /// - Parameter maximumBytes: `nil` for the default.
   package func start(at path: String, maximumBytes: Int?) async {
     let core = core
     core.tasks.start {
@@ -18,7 +19,7 @@ package struct SpaceKeeper: NodeComponent {
       }
     }
     await core.store.asEmbedded?.spareJobs(neededBy: PeerNeeds(core))
-    let retention = SizeRetention(core: core, store: core.store, limit: maximumBytes)
+    let retention = SizeRetention(core: core, store: core.store, configured: maximumBytes)
     core.tasks.start { await retention.run() }
   }
 }

@@ -20,6 +20,7 @@ extension Node {
   fileprivate func findProblems(_ store: NodeStore, _ registry: RunnerRegistry, _ records: NodeRecords) async
     -> [Problem]
   {
+    noteLostLines(in: registry.local)
     var problems = await expiringCertificates()
     if !registry.catalog.isHeld { problems += await failingWebhooks() }
     problems += await spaceProblems(registry)
@@ -38,6 +39,19 @@ extension Node {
     }
 
     return problems + Self.simulatedProblems
+  }
+
+  /// A burst that the writer cannot follow is over long before it would be a problem.
+  private func noteLostLines(in local: LocalNode) {
+    let files: [(DataLoss.Kind, LineFile.Statistics?)] = [
+      (.output, output?.file.statistics), (.audit, audit?.statistics),
+    ]
+    let node = configuration.nodeName
+    for case (let kind, let counts?) in files {
+      local.dataLosses.withLock {
+        $0.add(counts.lostLines - $0.total(of: kind), of: kind, on: node, reason: counts.lossReason)
+      }
+    }
   }
 
   /// Lets a test follow each kind to its readers. Optimised builds ignore the variable.

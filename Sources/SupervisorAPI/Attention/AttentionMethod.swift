@@ -23,6 +23,8 @@ extension SupervisorAPI {
       // Concurrently, so that the timeouts for an unresponsive node do not add up.
       async let reports = seesProblems ? registry.problems.ofCluster() : (problems: [], unreachable: [])
       async let lastRuns = seesSchedules ? failedLastRuns(of: only, grant) : (items: [], unreachable: [])
+      async let unconfined = only == nil && seesCluster ? notesOnUnconfinedProcesses() : []
+      async let losses = only == nil && seesCluster ? notesOnLosses() : []
       let stopped = only == nil ? registry.problems.stoppedRunners.names.filter(grant.allows) : []
       let paused = only == nil ? registry.view.names.filter { grant.allows($0) && registry.catalog[$0].isPaused } : []
       async let waiting = runnersWithJobs(among: Set(stopped + paused))
@@ -65,6 +67,7 @@ extension SupervisorAPI {
         notes += notesOnDeployments(besides: problems, grant) + notesOnReleases(grant)
       }
       if seesSchedules { notes += notesOnLeftovers(of: only, grant) }
+      notes += await unconfined + losses
       if !notes.isEmpty { result["notes"] = .array(notes.map(\.json)) }
       return call.marking(.object(result), lacking: reported.unreachable + runs.unreachable + backlogs.unreachable)
     }

@@ -92,6 +92,25 @@ extension SupervisorAPI {
     ]
   }
 
+  /// What the nodes have deleted or dropped within the last day, in order to keep working.
+  func notesOnLosses() async -> [AttentionItem] {
+    await registry.survey.dataLosses().map { loss in
+      let node = loss.node.rawValue
+      let (kind, text): (String, String) =
+        switch loss.kind {
+        case .history:
+          ("history_deleted", "\(node) has deleted \(AttentionItem.count(loss.count, "finished job")) for space")
+        case .output, .audit:
+          (
+            "lines_dropped",
+            "\(node) has dropped \(AttentionItem.count(loss.count, "line")) of log.\(loss.kind.rawValue)_file"
+          )
+        }
+      return AttentionItem(
+        kind: kind, subject: node, text: text, detail: "Cause: \(loss.reason).", since: loss.since, see: .node(node))
+    }
+  }
+
   /// Revoked keys without an expiry keep their names for ever, so as a problem this could never end.
   func noteOnKeyNames() async -> AttentionItem? {
     guard let count = await records?.map.count(of: CreatedKey.kind),

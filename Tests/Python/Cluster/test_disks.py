@@ -163,9 +163,24 @@ def test_max_bytes_deletes_the_oldest_jobs_that_nothing_depends_on(sandbox, stor
         wait_for("the file to go", lambda: sql(store["postgres"]["url"], "SELECT hash FROM hero_file_chunks") == "")
     else:
         wait_for("the file to go", lambda: disk(node)["reusable_bytes"] > 750_000)
+    wait_for("the note", lambda: "history_deleted" in str(peer.call("cluster.attention").get("notes")))
     peer.call("job.delete", job_id="dependent")
     complete(node, bulky("b"))
     wait_for(lambda: ids(node), lambda: ids(node) == {"log", "a", "b"})
+
+
+def test_history_does_not_fill_the_disk_by_default(sandbox):
+    node, _ = on_volume(sandbox, 300)
+    assert "notes" not in node.call("cluster.attention")
+    for number in range(30):
+        new = job(f"j{number}", "r", "head -c 10000000 /dev/urandom >out", artifacts=["out"])
+        complete(node, new)
+        wait_for("room for the next job", lambda: disk(node)["store_bytes"] - disk(node)["reusable_bytes"] < 215 * MIB)
+    kept = sorted(int(name[1:]) for name in ids(node))
+    assert len(kept) > 15 and kept[0] > 0 and kept == list(range(kept[0], 30))
+    assert re.search(r"note: n1 has deleted \d+ finished jobs for space", node.cli("status", check=False).stdout)
+    [note] = node.call("cluster.attention")["notes"]
+    assert note["kind"] == "history_deleted" and "retention.max_bytes" in note["detail"]
 
 
 def test_a_drain_avoids_a_node_that_refuses_work(sandbox):

@@ -1,10 +1,12 @@
 """`log.output_file`, shipped by Debian's rsyslog."""
 
 import contextlib
+import ctypes
 import json
 import os
 import re
 import signal
+import struct
 import sys
 from pathlib import Path
 
@@ -231,7 +233,7 @@ def test_a_worker_s_short_output_is_shipped_and_every_job_knows_its_attempt(scen
     scene.sandbox.spawn("shell-worker", command, HERO_ENDPOINTS=n1.address, HERO_SECRET=KEY)
     for runner, rsyslog in ("outside", scene.second), ("peer", scene.first), ("n2", scene.second):
         name = f"attempt-{runner}"
-        complete(n1, name, runner, 'printf "attempt $HERO_ATTEMPT"; [ "$HERO_ATTEMPT" = 2 ]', **retries)
+        complete(n1, name, runner, 'printf "attempt $HERO_ATTEMPT"; exit $((2 - HERO_ATTEMPT))', **retries)
         shipped = select(rsyslog.wait_for("attempt 2", job=name), job=name)
         assert [(entry["attempt"], entry["text"]) for entry in shipped] == [(1, "attempt 1"), (2, "attempt 2")]
     own = job("own-attempt", "n2", "printf $HERO_ATTEMPT", env_vars={"HERO_ATTEMPT": "mine"})
@@ -262,6 +264,26 @@ def test_sighup_reopens_the_file(scene):
     assert b"before-sighup" in moved.read_bytes()
 
 
+def test_a_file_has_its_mode_when_it_gets_its_name(sandbox):
+    file, libc = output_path(sandbox, "logs"), ctypes.CDLL(None)
+    events, in_attrib, in_create = libc.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC), 0x4, 0x100
+    sandbox.callback(os.close, events)
+    assert libc.inotify_add_watch(events, bytes(file.parent), in_attrib | in_create) >= 0
+    node = single_node(sandbox, {"output_file": str(file), "output_file_max_bytes": SMALLEST_FILE})
+    node.start(["sh", "-c", 'umask 077; exec "$@"', "sh"])
+    complete(node, "rotates", "r", "seq -f %0200.0f 300")
+    wait_for("the lines", lambda: counters(node) == [300, 0])
+
+    data, masks = os.read(events, 1 << 16), []
+    while data:
+        _, mask, _, length = struct.unpack_from("iIII", data)
+        if data[16 : 16 + length].rstrip(b"\0") == file.name.encode():
+            masks.append(mask)
+        data = data[16 + length :]
+    assert masks == [in_create] * 2
+    assert [each.stat().st_mode & 0o777 for each in file.parent.iterdir()] == [0o640] * 2
+
+
 def test_a_full_disk_drops_and_counts_lines_and_fails_no_job(sandbox):
     volume = Volume(sandbox, sandbox.path / "logs", 1)
     node = single_node(sandbox, {"output_file": str(volume.path / "output.jsonl")}).start()
@@ -284,6 +306,8 @@ def test_a_full_disk_drops_and_counts_lines_and_fails_no_job(sandbox):
     assert len(kept) < 100 and kept == sorted(set(kept) & set(lines))
     expected = [len(shipped), 500 - len(kept)]
     wait_for(lambda: f"the counters {expected}, not {counters(node)}", lambda: counters(node) == expected)
+    note = f"note: n1 has dropped {expected[1]} lines of log.output_file"
+    wait_for("the note", lambda: note in node.cli("status", check=False).stdout)
 
 
 def test_a_reader_of_standard_output_that_stalls_holds_up_nothing(sandbox):
@@ -297,6 +321,8 @@ def test_a_reader_of_standard_output_that_stalls_holds_up_nothing(sandbox):
         wait_for("dropped lines", lambda: counters(node)[1] > 0)
 
     overflow("first")
+    [note] = wait_for("the note", lambda: node.call("cluster.attention").get("notes"))
+    assert note["kind"] == "lines_dropped" and "too slow" in note["detail"]
     restart_in_place(node)
     complete(node, "resumed", "r", "echo resumed")
     received = bytearray()
