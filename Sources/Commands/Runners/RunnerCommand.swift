@@ -46,8 +46,11 @@ struct RunnerRegister: AsyncParsableCommand {
     // Without settings, an existing runner stays as it is.
     let update = params.count > 2 ? await RunnerUpdate(of: name, on: node) : nil
     try await client.perform("register_runner", .object(params), confirmation: "registered \(name)", on: node)
-    guard let update, let stored = await node.lookUp("runner.get", name: name) else { return }
+    var query: JSONObject = ["name": .string(name)]
+    if settings.concurrency != nil { query["warnings"] = true }
+    guard let update, let stored = await node.lookUp("runner.get", .object(query)) else { return }
     update.report(params, settings.retry, settings: stored)
+    StandardStreams.warn(stored["warnings"]?.strings ?? [])
     if !client.json { settings.noteSingleNode(name, stored) }
   }
 }
@@ -66,6 +69,7 @@ struct RunnerList: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @OptionGroup var lists: ListOptions
+  @OptionGroup var partial: PartialFlag
   @OptionGroup var redraw: WatchFlag
 
   func validate() throws { try redraw.check(isForScripts: lists.isJSON(client) || lists.isNamesOnly) }
@@ -79,9 +83,9 @@ struct RunnerList: AsyncParsableCommand {
       }
     }
     let method = lists.isNamesOnly ? "list_runners" : lists.isJSON(client) ? "get_all_status" : "get_all_runner_status"
-    let result = try await node.answer(to: method, .array([])).warnIfIncomplete().result
-    if lists.print(result, client, name: { $0 }) { return }
-    StandardStreams.out(table: Self.table(result))
+    let answer = try await node.answer(to: method, .array([]))
+    if !lists.print(answer.result, client, name: { $0 }) { StandardStreams.out(table: Self.table(answer.result)) }
+    try partial.check(answer)
   }
 
   /// Renders the result of `get_all_runner_status`.
@@ -112,15 +116,21 @@ struct RunnerStatusCommand: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Argument(help: "The runner. (default: all)", completion: .runnerName) var name: String?
   @OptionGroup var lists: ListOptions
+  @OptionGroup var partial: PartialFlag
 
   func run() async throws {
     let node = try NodeConnection.open(client)
-    let result =
+    let answer =
       if let name {
-        try await node.answer(to: "get_runner_status", ["actor_id": .string(name)]).warnIfIncomplete().result
+        try await node.answer(to: "get_runner_status", ["actor_id": .string(name)])
       } else {
-        try await node.answer(to: "get_all_runner_status", .array([])).warnIfIncomplete().result
+        try await node.answer(to: "get_all_runner_status", .array([]))
       }
+    show(answer.result)
+    try partial.check(answer)
+  }
+
+  private func show(_ result: JSON) {
     if client.json || lists.form == .json { return StandardStreams.out(json: result) }
     let statuses = name == nil ? result : [result]
     if lists.print(statuses, client) { return }

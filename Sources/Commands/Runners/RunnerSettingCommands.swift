@@ -57,7 +57,7 @@ struct RunnerShow: AsyncParsableCommand {
   }
 
   static func print(_ settings: JSON) {
-    for (key, value) in settings.objectValue?.members ?? [] {
+    for (key, value) in settings.objectValue?.members ?? [] where key != "warnings" {
       StandardStreams.out("\(key): \(key.hasSuffix("resources") ? ResourceFlags.text(value) : value.cell)\n")
     }
   }
@@ -107,6 +107,7 @@ struct RunnerSet: AsyncParsableCommand {
     let settings = try await node.call(update == nil ? "runner.get" : "runner.update", .object(params))
     update?.report(params, changes.retry, settings: settings)
     if client.json { StandardStreams.out(json: settings) } else { RunnerShow.print(settings) }
+    StandardStreams.warn(settings["warnings"]?.strings ?? [])
     if !client.json { changes.noteSingleNode(name, settings) }
     if update?.changesRelease(to: settings) == true {
       try await ServiceProgress.follow(servicesOf: name, at: node, isQuiet: client.json)

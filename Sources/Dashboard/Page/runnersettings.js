@@ -56,7 +56,8 @@ export async function changeSettings(name, owner) {
   if (answer === "other") return reset(name, settings);
   const changes = changesOf(answer, settings);
   if (!Object.keys(changes).length) return false;
-  return perform("runner.update", {name, ...changes}, `${name} updated.`);
+  return perform("runner.update", {name, ...changes},
+    ({warnings = []}) => [`${name} updated.`, ...warnings.map(text => `Warning: ${text}.`)].join(" "));
 }
 
 async function reset(name, {release, next_release: next}) {

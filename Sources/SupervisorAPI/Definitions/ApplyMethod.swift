@@ -43,12 +43,27 @@ extension SupervisorAPI {
       try await mapCatalogErrors { try registry.requireJoined() }
       try await carryOut(plan, grant, params, call)
     }
-    return report(of: plan, deployments: isDryRun ? [] : plan.deployments)
+    return report(
+      of: plan, adding: await warningsOnConcurrency(in: plan), deployments: isDryRun ? [] : plan.deployments)
+  }
+
+  private func warningsOnConcurrency(in plan: ApplyPlan) async -> [String] {
+    let changes = plan.batches.filter { $0.kind.noun == DefinitionKind.runner.noun }.flatMap(\.changes)
+    let runners = changes.compactMap { change -> RunnerSettings? in
+      let json = change.json
+      guard RunnerOverrides.capacityFields.contains(where: { json["before"]?[$0] != json["after"]?[$0] }),
+        let fields = json["after"]?.objectValue, let queue = fields["queue"]?.stringValue,
+        let overrides = try? Params(fields).runnerOverrides(over: RunnerOverrides())
+      else { return nil }
+      return registry.settings(
+        of: RunnerName(trusted: change.name.rawValue), queue: QueueName(trusted: queue), overrides: overrides)
+    }
+    return await registry.survey.warningsOnConcurrency(of: runners)
   }
 
   /// Leaves out the largest definitions if the response would be refused, because the changes have been made by then.
-  private func report(of plan: ApplyPlan, deployments: [JSON]) -> JSON {
-    var (changes, warnings) = (plan.changes.map(\.json), plan.warnings)
+  private func report(of plan: ApplyPlan, adding further: [String], deployments: [JSON]) -> JSON {
+    var (changes, warnings) = (plan.changes.map(\.json), plan.warnings + further)
     let sizes: [Int] = changes.map { $0.serialized().count + 1 }
     var total: Int = sizes.reduce(1024, +) + JSON.array([JSON(strings: warnings)] + deployments).serialized().count
     var abridged = 0

@@ -8,11 +8,12 @@ import Supervisor
 extension SupervisorAPI {
   var runnerSettingMethods: [String: Method<APICall>] {
     [
-      "runner.get": Method(parameters: ["name"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
+      "runner.get": Method(parameters: ["name"], byName: ["secret", "warnings"]) {
+        (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call)
         let name: RunnerName = try params.name("name")
         try grant.require(name)
-        return try await settings(of: name)
+        return try await settings(of: name, warns: params.bool("warnings", default: false))
       },
       "runner.update": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let (name, grant) = try runner(params, call)
@@ -27,7 +28,7 @@ extension SupervisorAPI {
           }
         }
         try await mapCatalogErrors { try await writers.runners.update(name, params, resets: isReset, grant) }
-        return try await settings(of: name)
+        return try await settings(of: name, warns: RunnerOverrides.capacityFields.contains { params.object[$0] != nil })
       },
       "runner.pause": pauseMethod(isPaused: true),
       "runner.resume": pauseMethod(isPaused: false),
@@ -72,11 +73,18 @@ extension SupervisorAPI {
     return (name, grant)
   }
 
-  func settings(of name: RunnerName) async throws(JSONRPCError) -> JSON {
+  /// - Parameter warns: whether to compare the concurrency with what the nodes can execute, which calls them all.
+  func settings(of name: RunnerName, warns: Bool = false) async throws(JSONRPCError) -> JSON {
     let settings = try await mapErrors { () async throws(SupervisorError) in
       try await registry.runners.settings(of: name)
     }
-    return .runnerSettings(settings, registry.catalog.deployments[name], of: name)
+    let result = JSON.runnerSettings(settings, registry.catalog.deployments[name], of: name)
+    guard warns, let queue = registry.runners.queue(of: name), var object = result.objectValue else { return result }
+    let warnings = await registry.survey.warningsOnConcurrency(of: [
+      registry.settings(of: name, queue: queue, overrides: settings)
+    ])
+    if !warnings.isEmpty { object["warnings"] = JSON(strings: warnings) }
+    return .object(object)
   }
 
   /// Reports unknown fields in `Hero-Ignored` and in the log. The contract allows them, so they are not an error.
@@ -88,6 +96,11 @@ extension SupervisorAPI {
       "ignored unknown fields of a call",
       metadata: ["fields": "\(ignored.joined(separator: ", "))", "peer": "\(call.client)"])
   }
+}
+
+extension RunnerOverrides {
+  /// The settings that decide how many of a runner's jobs can run at a time.
+  static let capacityFields = ["concurrency", "workers", "resources", "require"]
 }
 
 extension JSON {

@@ -5,7 +5,7 @@ package struct SlotUsage: Sendable {
   package let node: NodeName
   package let used: Int
   /// `jobs.slots`, or else the node's CPUs, which cap only the jobs of cluster runners.
-  let cap: Int
+  package let cap: Int
   package let isCapConfigured: Bool
   /// The total concurrency of the other runners whose jobs the node executes.
   let localConcurrency: Int

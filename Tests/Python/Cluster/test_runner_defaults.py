@@ -1,11 +1,12 @@
 """The defaults for new runners, and the runner `default` of a node without `cluster init`."""
 
+import math
 import subprocess
 
 import pytest
 from harness import error_code
 from hero_supervisor import Client
-from live_nodes import BINARY, ENVIRONMENT, KEY, PATIENCE, ROOT, Node, Sandbox
+from live_nodes import BINARY, ENVIRONMENT, KEY, PATIENCE, ROOT, Node, Sandbox, job
 
 UNSET = {"workers": None, "concurrency": None}
 
@@ -125,3 +126,29 @@ def test_make_run_registers_the_default_runner_of_cluster_init(sandbox):
     command = [ROOT / "scripts/run", BINARY]
     subprocess.run(command, env=variables, stdin=subprocess.DEVNULL, check=True, timeout=PATIENCE)
     assert settings(node.start(), "default") == ("cluster", 10_000)
+
+
+def test_a_job_without_a_timeout_may_run_for_a_day(node):
+    for name, fields, seconds in ("daylong", {}, 86_400), ("brief", {"default_timeout_seconds": 300}, 300):
+        register(node, name, workers="remote", **fields)
+        node.call("jobs.submit", jobs=[job(name, name, "sleep 310")])
+        [work] = node.call("work.fetch", runner=name, worker="w")
+        assert work["job"]["timeout"] == node.call("runner.get", name=name)["default_timeout_seconds"] == seconds
+    assert node.call("runner.get", name="configured")["default_timeout_seconds"] == 86_400
+
+
+def test_a_concurrency_that_the_nodes_cannot_reach_is_named(node):
+    cpus = node.call("cluster.slots")[0]["resources"]["cpus"]["total"]
+    warning = f"has concurrency 999, but only {math.ceil(cpus)} of its jobs can run at a time; raise jobs.slots"
+    assert warning in node.cli("runner", "register", "wide", "--workers=cluster", "--concurrency=999").stderr
+    assert "warning" not in node.cli("runner", "set", "wide", "--workers=local").stderr
+    done = node.cli("runner", "set", "wide", "--workers=cluster")
+    assert warning in done.stderr and "warning" not in done.stdout
+    assert warning in node.call("runner.update", name="wide", concurrency=999)["warnings"][0]
+    assert "warning" not in node.cli("runner", "set", "wide", "--concurrency=1").stderr
+    file = node.sandbox.path / "wide.yaml"
+    text = "name: wide\nrunners: {wider: {workers: cluster, concurrency: 999}, open: {workers: cluster}}"
+    file.write_text(text)
+    for flags in ["--dry-run"], []:
+        assert [warning in line for line in node.cli("apply", "-f", file.name, *flags).stderr.splitlines()].count(True) == 1
+    assert warning not in node.cli("apply", "-f", file.name).stderr
