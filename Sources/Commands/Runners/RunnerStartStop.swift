@@ -41,6 +41,7 @@ struct RunnerStop: AsyncParsableCommand {
 struct WhichRunners: ParsableArguments {
   @Argument(help: "The runner name.", completion: .runnerName) var name: String?
   @Flag(help: "All runners.") var all = false
+  @Flag(help: "Exit with 0 even if a node cannot be reached, and its runners are skipped.") var allowPartial = false
 
   func validate() throws {
     if name != nil && all { throw ValidationError("name a runner or pass --all, not both") }
@@ -54,7 +55,6 @@ struct WhichRunners: ParsableArguments {
     let params = JSONObject(members: (name.map { [("actor_id", .string($0))] } ?? []) + options.members)
     let answer = try await node.answer(to: name == nil ? all : one, .object(params))
     let result = answer.result
-    MissingMembers(answer).warn(one: "its runners were skipped", several: "their runners were skipped")
     // The method for all runners returns `[name, outcome]` pairs; the one for a single runner throws on failure.
     let outcomes: [(name: String, outcome: String)] =
       if let name { [(name, "success")] } else {
@@ -68,6 +68,8 @@ struct WhichRunners: ParsableArguments {
         StandardStreams.out("\(done) \(name)\n")
       }
     }
+    let gaps = MissingMembers(answer).gaps(one: "its runners were skipped", several: "their runners were skipped")
+    try Shortfall(gaps, isAllowed: allowPartial).check()
     if outcomes.contains(where: { $0.outcome != "success" }) { throw ExitCode(ExitStatus.failed.rawValue) }
   }
 }

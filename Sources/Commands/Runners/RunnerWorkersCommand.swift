@@ -18,12 +18,17 @@ struct RunnerWorkersCommand: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @Argument(help: "The runner. (default: all)", completion: .runnerName) var name: String?
   @OptionGroup var lists: ListOptions
+  @OptionGroup var partial: PartialFlag
 
   func run() async throws {
     var params = JSONObject()
     if let name { params["runner"] = .string(name) }
-    let answer = try await NodeConnection.open(client).answer(to: "worker.list", .object(params)).warnIfIncomplete()
-    let workers = answer.result["workers"]?.elements ?? []
+    let answer = try await NodeConnection.open(client).answer(to: "worker.list", .object(params))
+    show(answer.result["workers"]?.elements ?? [])
+    try partial.check(answer)
+  }
+
+  private func show(_ workers: [JSON]) {
     if lists.print(.array(workers), client) { return }
     func names(_ list: JSON?) -> String { list?.elements.map(\.cell).joined(separator: ",") ?? "-" }
     let rows = workers.map { worker -> [String] in

@@ -14,12 +14,17 @@ struct ServiceListCommand: AsyncParsableCommand {
   @OptionGroup var client: ClientOptions
   @OptionGroup var lists: ListOptions
   @Option(name: .shortAndLong, help: "Only this runner's services.", completion: .runnerName) var runner: String?
+  @OptionGroup var partial: PartialFlag
 
   func run() async throws {
     var params = JSONObject()
     if let runner { params["runner"] = .string(runner) }
     let answer = try await NodeConnection.open(client).answer(to: "service.list", .object(params))
-    let services = answer.warnIfIncomplete().result
+    show(answer.result)
+    try partial.check(answer)
+  }
+
+  private func show(_ services: JSON) {
     if lists.print(services, client) { return }
     let rows = services.elements.map { service -> [String] in
       let copies = service["copies"]?.elements ?? []
@@ -44,10 +49,15 @@ struct ServiceShowCommand: AsyncParsableCommand {
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The service.", completion: .serviceName) var name: String
+  @OptionGroup var partial: PartialFlag
 
   func run() async throws {
     let answer = try await NodeConnection.open(client).answer(to: "service.get", ["name": .string(name)])
-    let service = answer.warnIfIncomplete().result
+    show(answer.result)
+    try partial.check(answer)
+  }
+
+  private func show(_ service: JSON) {
     if client.json { return StandardStreams.out(json: service) }
     ServiceProgress.printWarnings(of: service)
     for field in ["name", "state", "reason", "stopped_by", "revision", "release"] + Service.fields {

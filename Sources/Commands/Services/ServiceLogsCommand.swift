@@ -28,6 +28,7 @@ struct ServiceLogsCommand: AsyncParsableCommand {
   @Flag(help: "Print all stored lines.") var all = false
   @Option(help: "Only the copies on this node.", completion: .nodeName) var node: String?
   @Option(help: "Only the copies with this HERO_REPLICA.") var replica: Int?
+  @OptionGroup var partial: PartialFlag
 
   /// Times as the API writes them, which sort as text.
   private struct Period {
@@ -66,7 +67,10 @@ struct ServiceLogsCommand: AsyncParsableCommand {
       var reader = ServiceLogReader(
         page, params, isWhole: isWhole && earlier == JSON.null, since: period.since, on: connection)
       try await print(&reader, in: period, last: limit)
-      guard follow else { return }
+      guard follow else {
+        if page["unreachable"]?.elements.isEmpty != false || partial.allowPartial { return }
+        throw CommandFailure.failed("the log is incomplete", hints: ["--allow-partial accepts an incomplete result"])
+      }
       if page["cursor"] == earlier["cursor"] { try await Task.sleep(for: .milliseconds(250)) }
       (params["cursor"], earlier, limit) = (reader.cursor, page, nil)
       page = try await connection.poll("service.logs", .object(params))

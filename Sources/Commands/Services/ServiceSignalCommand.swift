@@ -20,13 +20,13 @@ struct ServiceSignalCommand: AsyncParsableCommand {
   @Option(help: ArgumentHelp("Only this node's copies. Repeatable.", valueName: "name"), completion: .nodeName)
   var node: [String] = []
   @Option(help: ArgumentHelp("Only the copies with this HERO_REPLICA.", valueName: "number")) var replica: Int?
+  @OptionGroup var partial: PartialFlag
 
   func run() async throws {
     var params: JSONObject = ["name": .string(name), "signal": .string(signal)]
     if !node.isEmpty { params["nodes"] = JSON(strings: node) }
     if let replica { params["replica"] = .int(Int64(replica)) }
     let answer = try await NodeConnection.open(client).answer(to: "service.signal", .object(params))
-    MissingMembers(answer).warn(one: "copies there got no signal", several: "copies there got no signal")
     func place(_ copy: JSON) -> String { copy[cell: "node"] + (copy["replica"].map { "/\($0.cell)" } ?? "") }
     let result = answer.result
     let lines = (result["signalled"]?.elements ?? []).map {
@@ -35,5 +35,6 @@ struct ServiceSignalCommand: AsyncParsableCommand {
     StandardStreams.out(client.json ? result.pretty() : lines.joined())
     let failures = (result["failed"]?.elements ?? []).map { "\(place($0)): \($0[cell: "reason"])" }
     if !failures.isEmpty { throw CommandFailure.failed("not all copies got the signal", hints: failures) }
+    try partial.check(MissingMembers(answer), one: "copies there got no signal", several: "copies there got no signal")
   }
 }
