@@ -342,12 +342,11 @@ actor LocalService {
     var site = known
     site.noteStart(on: node, under: service.pin)
     if known.node != node, let text = site.moveNotice(of: service) {
-      notice =
-        text + (service.isFloating ? "; keep it on one node with `service update \(service.name) --node NAME`" : "")
-      logger.warning("\(notice ?? text)")
+      notice = text
+      logger.warning("\(text)")
     }
     // `ServicePlacement.review` decides when the directory on this node begins to hold the service.
-    if service.isFloating, !service.isMovable { return }
+    if service.hasLocalFiles { return }
     tasks.start { [records, service, site] in await records.replaceSite(known, of: service, with: site) }
   }
 }

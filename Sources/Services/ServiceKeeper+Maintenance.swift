@@ -29,6 +29,11 @@ extension ServiceKeeper {
       if runsElsewhere || admissions.place(name, among: nodes) != nil {
         return DisplacedService(name: name, obstacle: nil)
       }
+      if sites(of: status.service).home == drained {
+        return DisplacedService(
+          name: name,
+          obstacle: "it stays with its directory on \(drained); `--pin` accepts that, and `--failover` lets it move")
+      }
       let reasons = nodes.prefix(3).map { "\($0): \(admissions.refusal(of: name, at: $0, copies: 1) ?? "")" }
       let rest = nodes.count > reasons.count ? ["and \(nodes.count - reasons.count) more"] : []
       return DisplacedService(

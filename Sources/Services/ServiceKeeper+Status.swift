@@ -75,7 +75,7 @@ extension ServiceKeeper {
     if ownership.members.count > 1 { facts.site = directory.site(of: service) }
     // A drained member records no site for a running service that gains a directory.
     if let site = facts.site, facts.drained.isEmpty {
-      facts.awaitsSite = service.isFloating && !service.isMovable && site.node == nil
+      facts.awaitsSite = service.hasLocalFiles && !facts.sites.nodes.contains { $0 == site.node }
     }
     if service.isFloating, lifecycle.isSuspended, copies.isEmpty {
       let reason = "it waits for the database; only a pinned service or one on all nodes runs without it"
@@ -147,7 +147,11 @@ extension ServiceKeeper {
       let wasUnplaced = known[.serviceUnplaced]?.contains(service.name.rawValue) == true
       let delay = await kept[service.name]?.lastingDelay(isKnown: wasUnplaced)
       let holders = await kept[service.name]?.holders
-      if let cause = sites(of: service).obstacle ?? delay {
+      let sites = sites(of: service)
+      if let cause = sites.obstacle, let home = sites.home {
+        let remedy = "make \(home) available, or copy the files and run `service update \(service.name) --node NAME`"
+        found.append((.serviceUnplaced, cause, remedy))
+      } else if let cause = sites.obstacle ?? delay {
         let remedy = holders.map { "stop or wait for \($0), or give the service fewer resources or another node" }
         found.append((.serviceUnplaced, cause, remedy ?? Problem.remedyForUnplacedService))
       } else if await kept[service.name]?.hasStalledLaunch() == true {

@@ -5,6 +5,8 @@ struct ServiceSites {
   private(set) var nodes: [NodeName] = []
   /// Why there are none, although the service is not stopped.
   private(set) var obstacle: String?
+  /// The node whose files an unpinned service stays with.
+  private(set) var home: NodeName?
   /// Only for an unpinned `one` service.
   private(set) var placement: ServicePlacement?
 
@@ -29,12 +31,21 @@ struct ServiceSites {
       return
     }
     let size = service.current.program.resources
-    if let pinned = service.pin.node {
-      obstacle = Self.obstacle(at: pinned, ownership)
-      if obstacle == nil, !settings.nodes.isMet(by: local.labels[pinned]) {
-        obstacle = "its node \(pinned) lacks the labels of runner \(runner)"
+    let directory = local.catalog.services
+    // A node without a cluster that has its own store may have been renamed, but is still the same machine.
+    let isOnlyMachine = ownership.members.isEmpty && local.store.asShared == nil
+    if let only = isOnlyMachine ? service.pin.node : directory.home(of: service) {
+      var fault = Self.fault(of: only, ownership)
+      if fault == nil, !settings.nodes.isMet(by: local.labels[only]) { fault = "lacks the labels of runner \(runner)" }
+      if fault == nil { nodes = [only] }
+      guard service.isFloating, let path = service.current.program.directory else {
+        obstacle = fault.map { "its node \(only) \($0)" }
+        return
       }
-      if obstacle == nil { nodes = [pinned] }
+      (home, obstacle) = (only, fault.map { "its files in \(path) are on \(only), which \($0)" })
+      placement = ServicePlacement(
+        runner: runner, epoch: claim.epoch, candidates: nodes, fitting: nodes, hasDirectory: true, pin: service.pin,
+        site: directory.site(of: service))
       return
     }
     let matching = ownership.present.filter { settings.nodes.isMet(by: local.labels[$0]) }
@@ -45,7 +56,7 @@ struct ServiceSites {
     if service.nodes == .all {
       nodes = fitting(copies: [])
     } else {
-      let (owner, directory) = (heir ?? claim.ownerName, local.catalog.services)
+      let owner = heir ?? claim.ownerName
       // The owner of a cluster runner need not have its labels.
       placement = ServicePlacement(
         runner: runner, epoch: heir == nil ? claim.epoch : claim.epoch + 1,
@@ -61,10 +72,10 @@ struct ServiceSites {
     if !eligible.isEmpty { obstacle = "it needs \(size), which no available node has" }
   }
 
-  private static func obstacle(at pinned: NodeName, _ ownership: Ownership) -> String? {
-    if !ownership.isMember(pinned) { return "its node \(pinned) is not a member" }
-    if !ownership.isPresent(pinned.member) { return "its node \(pinned) is down" }
-    return ownership.takesRunners(pinned.member) ? nil : "its node \(pinned) is drained"
+  private static func fault(of node: NodeName, _ ownership: Ownership) -> String? {
+    if !ownership.isMember(node) { return "is not a member" }
+    if !ownership.isPresent(node.member) { return "is down" }
+    return ownership.takesRunners(node.member) ? nil : "is drained"
   }
 
   /// Returns the nodes where older services leave room for the first number of `copies` that fits anywhere, or else the

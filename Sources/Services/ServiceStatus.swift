@@ -88,10 +88,7 @@ package struct ServiceStatus: Sendable {
 
   private static func warnings(about service: Service, copies: [CopyReport], site: ServiceSite?) -> [String] {
     var warnings: [String] = []
-    if let site, let warning = service.moveWarning {
-      warnings.append(warning)
-      if let notice = site.moveNotice(of: service) { warnings.append(notice) }
-    }
+    if service.failover == true, let notice = site?.moveNotice(of: service) { warnings.append(notice) }
     let program = service.current.program
     let hasShell = copies.contains { $0.isShell && $0.state == .healthy && $0.revisionID == service.current.id }
     // A script with a trap handles the signal itself.
@@ -105,9 +102,10 @@ package struct ServiceStatus: Sendable {
         && $0.healthySeconds / Double($0.restarts + 1) < service.healthyAfterSeconds / 2
     }
     if exitsEarly {
+      let pipe = program.job.rules.errexit ? "" : "a pipe such as `program | tee` hides a failure, so "
       warnings.append(
-        "service \(service.name) keeps exiting with status 0 before healthy_after; a pipe such as `program | tee` "
-          + "hides a failure, so check `service logs \(service.name)`")
+        "service \(service.name) keeps exiting with status 0 before healthy_after; \(pipe)"
+          + "check `service logs \(service.name)`")
     }
     return warnings
   }

@@ -16,6 +16,8 @@ extension Service {
     guard let revision = ServiceRevision(object["current"], name: name) else { return nil }
     self.init(name: name, current: revision)
     do throws(JSONRPCError) { try readSettings(Params(object)) } catch { return nil }
+    // The services of earlier releases lack the member, and all fail over.
+    if hasLocalFiles, object["failover"] != .bool(false) { failover = true }
     id = Int(object["id"]?.intValue ?? 0)
     previous = ServiceRevision(object["previous"], name: name)
     if previous == nil, object["previous"]?.isNull == false { return nil }
@@ -35,6 +37,7 @@ extension Service {
       "stopped": .bool(isStopped), "id": .int(Int64(id)),
     ]
     if let node = pin.node { object["node"] = .string(node.rawValue) }
+    if hasLocalFiles { object["failover"] = .bool(failover == true) }
     if pin.id != 0 { object["pin_id"] = .int(Int64(pin.id)) }
     if !pin.formerNodes.isEmpty { object["former_nodes"] = JSON(strings: pin.formerNodes.map(\.rawValue)) }
     if healthyAfterSeconds > 0 { object["healthy_after"] = .double(healthyAfterSeconds) }
@@ -53,6 +56,9 @@ extension ServiceRevision {
     else { return nil }
     program.release = Release(stored: json?["release"], of: program.job.runner)
     if program.release == nil, json?["release"] != nil { return nil }
+    if StepRules(text: json?["rules"]?.stringValue ?? "").errexit {
+      program.job = program.job.changingOptions { $0.rules.errexit = true }
+    }
     self.init(id: Int(id), number: Int(number), program: program)
     replacedAt = json?["replaced_at"]?.intValue.map { Timestamp(milliseconds: $0) }
   }
@@ -61,7 +67,8 @@ extension ServiceRevision {
     var object: JSONObject = [
       "id": .int(Int64(id)), "number": .int(Int64(number)), "program": .object(program.members),
     ]
-    if let release = program.release { object["release"] = .object(release.members) }
+    if let release = program.release { object["release"] = .object(release.storedMembers) }
+    if program.job.rules.errexit { object["rules"] = .string(program.job.rules.text) }
     if let replacedAt { object["replaced_at"] = .int(replacedAt.milliseconds) }
     return .object(object)
   }

@@ -31,6 +31,11 @@ package struct Service: Hashable, Sendable {
   /// The number of copies on each of its nodes.
   package var count = 1
   package var pin = ServicePin()
+  /// Whether it may start on another node than the one that has the files in its directory. `nil` means no, unless a
+  /// member would ignore that. It is `nil` for a service that has no such files to leave.
+  package var failover: Bool?
+  /// Whether a call has stated `strict: true`, which also replaces the copies of an earlier release. It is not stored.
+  var demandsStrict = false
   /// How long a new copy must stay healthy before a rolling change continues.
   package var healthyAfterSeconds = 0.0
   package var healthyAfter: Duration { .seconds(healthyAfterSeconds) }
@@ -59,6 +64,10 @@ package struct Service: Hashable, Sendable {
   package var isFloating: Bool { nodes == .one && pin.node == nil }
   /// Whether it can leave a node without leaving files behind.
   package var isMovable: Bool { isFloating && current.program.directory == nil }
+  /// Whether the cluster chooses its node, and a move would leave its files behind.
+  package var hasLocalFiles: Bool { isFloating && !isMovable }
+  /// Whether it waits for the node that has its files.
+  package var staysWithFiles: Bool { hasLocalFiles && failover != true }
 
   /// The revision whose program a rollback restores.
   package var rollbackTarget: ServiceRevision? {
@@ -98,19 +107,24 @@ package struct Service: Hashable, Sendable {
       ? nil : rolledBack(to: program, isSettled: isSettled, at: .now)
   }
 
+  /// Whether it relies on a default that the previous release would ignore.
+  var hasDefaults: Bool { staysWithFiles || current.program.job.hasDefaults }
+
+  /// Returns a definition that is not stored yet, as the previous release would run it.
+  var withoutDefaults: Service {
+    var (result, program) = (self, current.program)
+    program.job = program.job.withoutDefaults
+    result.current = ServiceRevision(id: current.id, number: current.number, program: program)
+    if staysWithFiles { result.failover = true }
+    return result
+  }
+
   /// Returns a definition that is not stored yet, with this release.
   func starting(with release: Release?) -> Service {
     var (result, program) = (self, current.program)
     program.release = release
     result.current = ServiceRevision(id: current.id, number: current.number, program: program)
     return result
-  }
-
-  /// What to tell the user of a cluster if a move would separate the service from its files.
-  package var moveWarning: String? {
-    guard isFloating, let directory = current.program.directory else { return nil }
-    return "service \(name) can move to another node, but the files in \(directory) do not; "
-      + "keep it on one node with `node` (--node or --pin)"
   }
 }
 

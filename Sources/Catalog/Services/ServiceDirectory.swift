@@ -43,6 +43,11 @@ package final class ServiceDirectory: Sendable {
     return ServiceSite(serviceID: service.id)
   }
 
+  /// The only node on which a service may run: that of its pin, or that of the files with which it stays.
+  package func home(of service: Service) -> NodeName? {
+    service.staysWithFiles ? site(of: service).node : service.pin.node
+  }
+
   package func override(of service: Service) -> PlacementOverride? {
     overrides[service.name.rawValue].flatMap { $0.serviceID == service.id ? $0 : nil }
   }

@@ -9,8 +9,8 @@ extension Service: Definition {
   /// Those besides `name`.
   package static let fields =
     ServiceProgram.jobFields + [
-      "nodes", "node", "count", "directory", "worker", "worker_runners", "stop_signal", "stop_target", "stop_grace",
-      "check", "healthy_after", "resources",
+      "nodes", "node", "count", "directory", "failover", "worker", "worker_runners", "stop_signal", "stop_target",
+      "stop_grace", "check", "healthy_after", "resources", "strict",
     ]
   package static let counts = 0...256
 
@@ -25,15 +25,37 @@ extension Service: Definition {
     for member in changes.object.members { merged[member.key] = member.value }
     if !merged.keys.contains("runner") { merged["runner"] = .string(RunnerName.fallback.rawValue) }
     let params = Params(merged, path: changes.path)
-    let program = try ServiceProgram(params, name: name)
+    var program = try ServiceProgram(params, name: name)
     try program.validate(params)
+    // Whatever the executor, since the check is a shell command too.
+    if program.job.rules.strict == nil { program.job = program.job.changingOptions { $0.rules.errexit = true } }
+    // A stored script does not stand in the way of scaling or moving.
+    if ServiceProgram.fields.contains(where: changes.object.keys.contains) { try program.checkScripts(params) }
     self.init(name: name, current: ServiceRevision(number: 1, program: program))
     try readSettings(params)
     if nodes == .all, pin.node != nil {
       throw .invalidField(params.field("node"), #"is only for a service with nodes "one"; remove one of the two"#)
     }
+    demandsStrict = changes.optional("strict") == .bool(true)
+    try readFailover(params, isStated: changes.optional("failover") != nil)
     if pin.node != nil { pin.id = .random(in: 1..<1 << 53) }
     if !program.resources.isEmpty { sizedAt = Timestamp.now.milliseconds }
+  }
+
+  /// - Parameter isStated: `false` if the value is the stored one, which ends without an error when it no longer applies.
+  private mutating func readFailover(_ params: Params, isStated: Bool) throws(JSONRPCError) {
+    guard params.optional("failover") != nil else { return }
+    let wanted = try params.bool("failover", default: false)
+    if hasLocalFiles { failover = wanted }
+    guard isStated else { return }
+    if wanted, !isFloating {
+      let other = nodes == .all ? #"nodes "all""# : "a node"
+      throw .invalidField(params.field("failover"), "cannot be true for a service with \(other); remove one of the two")
+    }
+    if !wanted, isMovable {
+      throw .invalidField(
+        params.field("failover"), "cannot be false for a service without a directory; give it a directory or a node")
+    }
   }
 
   /// Reads the fields that can change without a new revision.
@@ -48,8 +70,27 @@ extension Service: Definition {
   var runners: [RunnerName] { [runner] + current.program.workerRunners }
   var definition: JSON {
     var object = members
+    // So that a diff shows when a service of an earlier release becomes strict.
+    if !current.program.job.rules.errexit { object["strict"] = false }
     if let release = current.program.release { object["release"] = .string(release.id) }
     return .object(object)
+  }
+
+  /// Whether `service.create` with another definition asks for nothing else. It may predate the defaults.
+  func isRepeated(by other: Service) -> Bool {
+    func text(_ service: Service) -> [UInt8] {
+      var object = service.members
+      object["strict"] = nil
+      if other.failover == nil { object["failover"] = nil }
+      return JSON.object(object).serialized()
+    }
+    return text(self) == text(other) && !other.changesShell(of: self)
+  }
+
+  /// Whether this definition asks for another shell than a stored service has.
+  func changesShell(of present: Service) -> Bool {
+    let rules = present.current.program.job.rules
+    return current.program.job.rules.contradicts(rules) || demandsStrict && !rules.errexit
   }
 
   /// The fields of `service.create`, except the name.
@@ -58,6 +99,7 @@ extension Service: Definition {
     object["nodes"] = .string(nodes.rawValue)
     object["count"] = .int(Int64(count))
     if let node = pin.node { object["node"] = .string(node.rawValue) }
+    if hasLocalFiles, failover == true { object["failover"] = true }
     if healthyAfterSeconds > 0 { object["healthy_after"] = .double(healthyAfterSeconds) }
     return object
   }
@@ -65,7 +107,9 @@ extension Service: Definition {
 
 extension ServiceProgram {
   /// The fields whose change replaces the copies.
-  package static let fields = Service.fields.filter { !["nodes", "node", "count", "healthy_after"].contains($0) }
+  package static let fields = Service.fields.filter {
+    !["nodes", "node", "failover", "count", "healthy_after"].contains($0)
+  }
   static let jobFields = ["runner", "executor", "payload", "args", "env_vars", "secret_env"]
   /// A record holds up to three programs.
   private static let maximumBytes = 15_360
@@ -75,6 +119,7 @@ extension ServiceProgram {
     var given: JSONObject = ["id": .string(name.rawValue)]
     for field in Self.jobFields { given[field] = params.optional(field) }
     self.init(job: try Params(given.withJobDefaults(caller: "service:\(name)"), path: params.path).asJob())
+    if try !params.bool("strict", default: true) { job = job.changingOptions { $0.rules.strict = false } }
     directory = try params.optionalString("directory")
     if let given = try params.resources() { resources = given }
     isWorker = try params.bool("worker", default: false)
@@ -124,9 +169,21 @@ extension ServiceProgram {
     }
   }
 
-  /// Compares by bytes.
+  fileprivate func checkScripts(_ params: Params) throws(JSONRPCError) {
+    guard job.rules.errexit else { return }
+    if job.executor == .shell { try params.checkScript("payload") }
+    try params.checkScript("check")
+    if params.optional("check")?.objectValue != nil { try params.params("check").checkScript("command") }
+  }
+
+  /// Compares by bytes. A program of an earlier release equals its repetition, so that an upgrade restarts nothing.
   func isSame(as other: Self) -> Bool {
-    release?.id == other.release?.id && JSON.object(members).serialized() == JSON.object(other.members).serialized()
+    func text(_ program: Self) -> [UInt8] {
+      var object = program.members
+      object["strict"] = nil
+      return JSON.object(object).serialized()
+    }
+    return release?.id == other.release?.id && text(self) == text(other) && !job.rules.contradicts(other.job.rules)
   }
 
   var members: JSONObject {
@@ -145,6 +202,7 @@ extension ServiceProgram {
     object["stop_grace"] = .double(stopGraceSeconds)
     if !resources.isEmpty { object["resources"] = resources.json }
     if let check { object["check"] = check.json }
+    if job.rules.strict == false { object["strict"] = false }
     return object
   }
 }

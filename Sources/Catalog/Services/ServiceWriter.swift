@@ -30,16 +30,16 @@ package struct ServiceWriter: Sendable {
 
   /// Repeating the call changes nothing.
   package func create(_ params: Params, _ access: any CatalogAccess) async throws {
-    let wanted = withRelease(try Service(params), keeping: nil)
-    try authorize(wanted, access)
-    try requireKnownNode(of: wanted)
-    try await requireRunnable(wanted)
+    let given = withRelease(try Service(params), keeping: nil)
+    try authorize(given, access)
+    try requireKnownNode(of: given)
+    try await requireRunnable(given)
     try host.requireJoined()
+    let wanted = try await supported(given)
+    if directory[wanted.name] == nil { try await requireDefaults(of: wanted) }
     let body = await inheritingStop(wanted).body
     try await records.change(.service, wanted.name.rawValue) { (known, all) throws(JSONRPCError) in
-      if Service(known).map({ JSON.object($0.members).serialized() }) == JSON.object(wanted.members).serialized() {
-        return nil
-      }
+      if Service(known)?.isRepeated(by: wanted) == true { return nil }
       guard known?.isRemoved != false else {
         throw DefinitionKind.service.conflict(wanted.key, "already exists with different settings; update or delete it")
       }
@@ -54,8 +54,11 @@ package struct ServiceWriter: Sendable {
 
   /// Changes the fields that a call names.
   package func update(_ name: ServiceName, _ params: Params, _ access: any CatalogAccess) async throws {
+    let given = try Service(params, over: service(name, access))
+    let keepsDefaults = try await supported(given).hasDefaults
     try await redefine(name, access) { (present) throws(JSONRPCError) in
-      try redefining(present, as: withRelease(Service(params, over: present), keeping: present))
+      let wanted = withRelease(try Service(params, over: present), keeping: present)
+      return try redefining(present, as: keepsDefaults ? wanted : wanted.withoutDefaults)
     }
   }
 
@@ -83,10 +86,24 @@ package struct ServiceWriter: Sendable {
     try authorize(planned, access)
     try requireKnownNode(of: planned)
     if planned.current.id != present.current.id { try await requireRunnable(planned) }
+    try await requireDefaults(of: planned)
     try await change(name, access) { (latest) throws(JSONRPCError) in
       latest = try edited(latest)
       try authorize(latest, access)
     }
+  }
+
+  /// Removes a definition's defaults while a member would ignore them, or throws if the caller has stated one.
+  private func supported(_ value: Service) async throws(SupervisorError) -> Service {
+    guard value.hasDefaults, try await !records.mayAdopt(.newDefaults, of: host) else { return value }
+    guard value.failover == false || value.demandsStrict else { return value.withoutDefaults }
+    try await records.require(.newDefaults, of: host)
+    return value
+  }
+
+  /// Call this with a service as it is about to be stored.
+  private func requireDefaults(of value: Service) async throws(SupervisorError) {
+    if value.hasDefaults { try await records.require(.newDefaults, of: host) }
   }
 
   /// Gives a definition the current release of its runner.
@@ -201,11 +218,15 @@ package struct ServiceWriter: Sendable {
     }
     let program = wanted.current.program
     var result = present
-    if !program.isSame(as: present.current.program) {
+    if !program.isSame(as: present.current.program) || wanted.changesShell(of: present) {
       result = present.revised(to: program, isSettled: directory.isSettled(present), at: .now)
+    } else if program.job.rules.strict == false {
+      // The copies of an earlier release stay as they are, but later revisions must know the choice.
+      result.current = ServiceRevision(id: present.current.id, number: present.current.number, program: program)
     }
     if program.resources != present.current.program.resources { result.sizedAt = wanted.sizedAt }
     (result.nodes, result.count) = (wanted.nodes, wanted.count)
+    result.failover = wanted.failover
     result.healthyAfterSeconds = wanted.healthyAfterSeconds
     result.pin.move(to: wanted.pin.node, site: directory.site(of: present))
     return result
@@ -274,13 +295,16 @@ extension ServiceWriter: DefinitionWriter {
       plan.warnings.append("service \(value.name) could not run on this node: \(problem)")
     }
     try requireKnownNode(of: value)
-    if host.hasPeers, let warning = value.moveWarning, warning != present?.moveWarning { plan.warnings.append(warning) }
-    return try redefining(present, as: value)
+    return try await redefining(present, as: supported(value))
   }
 
   func apply(_ values: [Service], _ access: any CatalogAccess) async throws {
     var prepared: [Service] = []
-    for value in values { prepared.append(await inheritingStop(value)) }
+    for value in values {
+      let wanted = try await inheritingStop(supported(value))
+      try await requireDefaults(of: redefining(directory[value.name], as: wanted))
+      prepared.append(wanted)
+    }
     let wanted = Dictionary(prepared.map { ($0.key, $0) }) { $1 }
     try await records.change([.service], each: values.map(\.key)) { (subject, known, _) throws(JSONRPCError) in
       let present = Service(known)

@@ -84,7 +84,7 @@ struct ServiceUpdateCommand: AsyncParsableCommand {
   func run() async throws {
     let known = [
       "args", "env_vars", "secret_env", "directory", "node", "stop_target", "check", "healthy_after", "resources",
-      "worker_runners", "stop_signal", "stop_grace",
+      "worker_runners", "stop_signal", "stop_grace", "failover", "strict",
     ]
     let unset = try UnsetFields(unset, among: known)
     let service = try await client.call("service.get", ["name": .string(name)])

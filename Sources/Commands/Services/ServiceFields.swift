@@ -20,6 +20,10 @@ struct ServiceFields: ParsableArguments {
     completion: .runnerName)
   var workerRunner: [String] = []
   @Option(name: .shortAndLong, help: "The executor. (default: shell)", completion: .executorName) var executor: String?
+  @Flag(
+    inversion: .prefixedNo,
+    help: "Run the command and the check under bash, and end them at the first failure. (default: --strict)")
+  var strict: Bool?
   @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("Pass an argument. Repeatable.", valueName: "value"))
   var arg: [String] = []
   @Option(help: ArgumentHelp("Set an environment variable. Repeatable.", valueName: "name=value")) var env: [String] =
@@ -27,6 +31,8 @@ struct ServiceFields: ParsableArguments {
   @Option(help: ArgumentHelp("Set a variable to one of the runner's secrets. Repeatable.", valueName: "var=name"))
   var secretEnv: [String] = []
   @Option(help: ArgumentHelp("The absolute working directory on the nodes.", valueName: "path")) var directory: String?
+  @Flag(inversion: .prefixedNo, help: "Let a service with a directory start on another node, without its files.")
+  var failover: Bool?
   @Option(help: ArgumentHelp("The signal that stops a copy. (default: TERM)", valueName: "name")) var stopSignal:
     String?
   @Option(
@@ -50,6 +56,7 @@ struct ServiceFields: ParsableArguments {
   func validate() throws {
     if command != nil, file != nil { throw ValidationError("pass the command as an argument or with --file, not both") }
     if pin, node != nil { throw ValidationError("pass either --node or --pin, not both") }
+    if pin, failover == true { throw ValidationError("pass either --pin or --failover, not both") }
     if pin, nodes == "all" { throw ValidationError("--pin is only for a service with --nodes one") }
   }
 
@@ -66,6 +73,8 @@ struct ServiceFields: ParsableArguments {
       params["payload"] = .string(try PayloadFile.read(file, executor: reader))
     }
     if let count { params["count"] = .int(Int64(count)) }
+    if let failover { params["failover"] = .bool(failover) }
+    if let strict { params["strict"] = .bool(strict) }
     if let worker { params["worker"] = .bool(worker) }
     if !workerRunner.isEmpty { params["worker_runners"] = JSON(strings: workerRunner) }
     if let stopGrace { params["stop_grace"] = .double(stopGrace.seconds) }

@@ -72,6 +72,9 @@ extension Membership {
     for service in local.catalog.services.all where service.pin.node == name || service.pin.formerNodes.contains(name) {
       return "the service \(service.name) \(service.pin.node == name ? "is" : "was") pinned to it"
     }
+    for service in local.catalog.services.all where local.catalog.services.home(of: service) == name {
+      return "the service \(service.name) has its files on it"
+    }
     let pin = NodeTerm("node=\(name)")
     for runner in view.names {
       let required = local.catalog[runner].required ?? local.configured[runner]?.nodes.required ?? []

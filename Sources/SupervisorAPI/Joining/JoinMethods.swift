@@ -67,7 +67,7 @@ extension SupervisorAPI {
         let seeds = JSON.array(await contacts().map { .string($0.address) })
         var answer: JSONObject = ["seeds": seeds, "store": joinSource?.usesPostgres == true ? "postgres" : "sqlite"]
         answer["isolation"] = await registry.survey.isolations().json
-        let pinned = registry.catalog.services.all.filter { $0.pin.node == node }
+        let pinned = registry.catalog.services.all.filter { registry.catalog.services.home(of: $0) == node }
         if !pinned.isEmpty { answer["pinned_services"] = JSON(strings: pinned.map(\.name.rawValue)) }
         if !isDryRun { answer["cluster"] = credentials }
         return .object(answer)
@@ -153,10 +153,21 @@ extension SupervisorAPI {
     throw .conflict(message, data: ["node": .string(member.name.rawValue), "state": .string(member.state)])
   }
 
+  /// A service outlasts the member that has its files, and would start on the new machine's empty directory.
+  private func requireNoWaitingService(for node: NodeName) throws(JSONRPCError) {
+    let services = registry.catalog.services
+    guard let service = services.all.first(where: { !$0.isStopped && services.home(of: $0) == node }) else { return }
+    throw .conflict(
+      "The service \"\(service.name)\" waits for a node named \"\(node)\", and would start there without its files; "
+        + "choose another name, or stop the service until you have restored them",
+      data: ["node": .string(node.rawValue), "service": .string(service.name.rawValue)])
+  }
+
   private func reserve(_ node: NodeName, for claim: [UInt8], isDryRun: Bool) async throws(JSONRPCError) {
     if let member = await registry.membership.members().first(where: { $0.name == node }) {
       try await requireReusable(member)
     }
+    try requireNoWaitingService(for: node)
     try await writers.records.change(NameReservation.kind, node.rawValue) { (known, _) throws(JSONRPCError) in
       guard !NameReservation.blocks(known, claim) else {
         throw .conflict(

@@ -38,10 +38,12 @@ extension SupervisorAPI {
     try await stopPendingServices(of: name)
   }
 
-  /// Pinned services stop last, because they hold the data that the others need until they have ended.
+  /// Services that are tied to a node stop last, because they hold the data that the others need until they have ended.
   private func stopPendingServices(of runner: RunnerName) async throws(JSONRPCError) {
-    for isPinned in [false, true] {
-      let services = ownedServices(runner).filter { ($0.pin.node != nil) == isPinned }
+    for isTied in [false, true] {
+      let services = ownedServices(runner).filter {
+        ($0.pin.node != nil || $0.staysWithFiles && !$0.current.program.isWorker) == isTied
+      }
       if services.isEmpty { continue }
       try await writers.services.completeRunnerStop(of: services)
       await registry.services.waitForServices(services.map(\.name))

@@ -36,6 +36,9 @@ def apply(node, text, *flags):
         ("count", -1),
         ("nodes", "some"),
         ("directory", "srv"),
+        ("failover", "yes"),
+        ("failover", False),
+        ("strict", "no"),
         ("stop_signal", "STOP"),
         ("stop_grace", "soon"),
         ("check", ""),
@@ -179,3 +182,13 @@ def test_a_new_service_of_a_stopped_runner_waits(node):
     node.call("start_runner", actor_id="off")
     wait_for("the copies", lambda: all(row["copies"] for row in node.call("service.list", runner="off")))
     node.call("remove_runner", actor_id="off")
+
+
+def test_a_service_is_strict_unless_it_declines(node):
+    command = "false | cat; exec sleep 600"
+    assert node.cli("service", "create", "piped", "-r", "r", command, check=False).returncode == 1
+    node.cli("service", "update", "piped", "--no-strict")
+    node.cli("service", "update", "piped", "--env", "A=b")
+    assert node.call("service.get", name="piped")["strict"] is False
+    assert node.cli("service", "update", "piped", "--strict", check=False).returncode == 1
+    node.call("service.delete", name="piped")

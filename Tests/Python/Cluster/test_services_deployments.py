@@ -124,7 +124,7 @@ def test_a_halted_update_continues_once_its_secret_exists(node):
 def test_a_program_that_now_exits_early_with_status_0_halts_each_restart(shared, node):
     broken = shared.sandbox.path / "broken"
     payload = f"if [ -e {broken} ]; then sleep 1.2; exit 1; else sleep 600; fi | cat"
-    node.cli("service", "create", "piped", "-r", "r", "--count", "2", "--healthy-after", "20s", payload)
+    node.cli("service", "create", "piped", "-r", "r", "--no-strict", "--count", "2", "--healthy-after", "20s", payload)
     broken.touch()
     for _ in range(2):
         error = fails(node, "service", "restart", "piped")
@@ -133,7 +133,8 @@ def test_a_program_that_now_exits_early_with_status_0_halts_each_restart(shared,
 
 
 def test_an_early_exit_with_status_0_halts_an_update_just_after_the_node_has_restarted(shared, node):
-    node.cli("service", "create", "piped", "-r", "r", "--node", "n2", "--healthy-after", "8s", "--no-wait", IDLE)
+    flags = ["--no-strict", "--node", "n2", "--healthy-after", "8s", "--no-wait"]
+    node.cli("service", "create", "piped", "-r", "r", *flags, IDLE)
     wait_for_state(node, "piped")
     shared.stop(shared.nodes[1])
     shared.start(shared.nodes[1])

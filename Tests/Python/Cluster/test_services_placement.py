@@ -4,8 +4,8 @@ import json
 
 import pytest
 from database import outage
-from harness import Cluster, Gates, error_code, members, settled, with_lease
-from live_nodes import Sandbox, wait_for
+from harness import Cluster, Gates, error_code, members, problems, settled, with_lease
+from live_nodes import BINARY, Node, Sandbox, wait_for
 from service_probes import Probe, wait_for_state
 
 
@@ -31,8 +31,7 @@ def cluster(shared):
 
 def test_a_move_is_announced_and_a_pin_prevents_it(cluster):
     n1, n2 = cluster.nodes
-    created = n2.cli("service", "create", "db", "-r", "r", "--directory", "/usr", "exec sleep 600")
-    assert "--pin" in created.stderr
+    n2.cli("service", "create", "db", "-r", "r", "--directory", "/usr", "--failover", "exec sleep 600")
     cluster.move("r", n2)
     pid = wait_for_state(n1, "db", nodes=["n2"])["copies"][0]["pid"]
     wait_for("the notice", lambda: "moved from n1 to n2" in n1.cli("service", "show", "db").stderr)
@@ -44,11 +43,59 @@ def test_a_move_is_announced_and_a_pin_prevents_it(cluster):
     assert (pinned["node"], pinned["copies"][0]["pid"]) == ("n2", pid)
     assert error_code(n1, "service.update", name="db", node="n9") == -32004
     assert error_code(n1, "service.update", name="db", nodes="all") == -32602
+    assert error_code(n1, "service.update", name="db", failover=True) == -32602
 
-    file = {"name": "f", "services": [{"name": "db", "runner": "r", "directory": "/usr", "payload": "exec sleep 600"}]}
-    (cluster.sandbox.path / "hero.yaml").write_text(json.dumps(file))
-    assert n1.cli("apply", "-f", "hero.yaml").stderr.count("--pin") == 1
-    wait_for_state(n1, "db", nodes=["n1"])
+    def apply(**fields):
+        service = {"name": "db", "runner": "r", "directory": "/usr", "payload": "exec sleep 600"}
+        (cluster.sandbox.path / "hero.yaml").write_text(json.dumps({"name": "f", "services": [service | fields]}))
+        return n1.cli("apply", "-f", "hero.yaml").stdout
+
+    apply(failover=True)
+    pid = wait_for_state(n1, "db", nodes=["n1"])["copies"][0]["pid"]
+    exported = n1.cli("export", "--name", "f").stdout
+    (cluster.sandbox.path / "hero.yaml").write_text(exported)
+    assert "failover: true" in exported and n1.cli("apply", "-f", "hero.yaml").stdout == "no changes\n"
+    assert "- failover: true" in apply()
+    assert wait_for_state(n1, "db", nodes=["n1"])["copies"][0]["pid"] == pid
+
+
+def test_a_service_waits_for_the_node_of_its_directory(cluster):
+    (n1, n2), probe = cluster.nodes, Probe(cluster.sandbox, "stays")
+    cluster.move("r", n2)
+    assert "warning" not in n1.cli("service", "create", "db", "-r", "r", "--directory", "/usr", probe.payload).stderr
+    n1.call("service.create", name="web", runner="r", payload="exec sleep 600")
+    cluster.move("r", n1)
+    wait_for_state(n1, "web", nodes=["n1"])
+    assert "node" not in wait_for_state(n1, "db", nodes=["n2"])
+    [displaced] = n1.call("node.status", node="n2", services=True)["services"]
+    assert displaced["name"] == "db" and "stays with its directory" in displaced["obstacle"]
+
+    cluster.kill(n2)
+    [problem] = wait_for("the problem", lambda: problems(n1, "service_unplaced"))
+    assert problem["cause"] == "its files in /usr are on n2, which is down" and "--node" in problem["remedy"]
+    assert probe.starts() == ["n2"]
+    cluster.start(n2)
+    wait_for_state(n1, "db", nodes=["n2"])
+
+    # A pin is the way to move it, and it then stays on its new node.
+    n1.cli("service", "update", "db", "--node", "n1")
+    pid = wait_for_state(n1, "db", nodes=["n1"])["copies"][0]["pid"]
+    cluster.move("r", n2)
+    n1.cli("service", "update", "db", "--unset", "node")
+    wait_for_state(n1, "web", nodes=["n2"])
+    assert wait_for_state(n1, "db", nodes=["n1"])["copies"][0]["pid"] == pid
+    n1.cli("service", "update", "db", "--failover")
+    wait_for_state(n1, "db", nodes=["n2"])
+
+
+def test_a_renamed_machine_without_a_cluster_keeps_its_service(sandbox):
+    node = Node(sandbox, BINARY, "n1", {"runners": [{"name": "r"}]}).start()
+    node.cli("service", "create", "db", "-r", "r", "--directory", "/usr", "exec sleep 600")
+    # The record of its node follows the definition.
+    wait_for("both records", lambda: (node.data / "records").read_bytes().count(b"db") >= 2)
+    node.stop()
+    node.variables["HERO_NODE_NAME"] = "renamed"
+    wait_for_state(node.start(), "db", nodes=["renamed"])
 
 
 def test_a_new_pin_waits_for_the_old_node(cluster):

@@ -54,6 +54,8 @@ def in_directory(definition, _=None):
         del runner["code"]
     for service in file["services"].values():
         service.setdefault("directory", "/srv/shop")
+        if service.get("nodes") != "all" and "node" not in service:
+            service["failover"] = True
     return json.dumps(file)
 
 

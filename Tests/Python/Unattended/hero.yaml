@@ -15,6 +15,7 @@ services:
   - name: clock
     runner: tools
     directory: "@APP@"
+    failover: true
     payload: |
       exec 9>>clock.lock
       flock -n 9 || { echo "$HERO_NODE $(date +%T)" >>overlaps; flock 9; }

@@ -97,7 +97,7 @@ class Application(Case):
     def file(self, version):
         """Returns the path of the version's file for `apply`."""
         common = {"directory": self.directory(version)}
-        services = {"web": common | {"runner": WEB_RUNNER, "command": "exec sh web"}}
+        services = {"web": common | {"runner": WEB_RUNNER, "command": "exec sh web", "failover": True}}
         file = {"name": "shop", "services": services}
         if self.flaws[version] == "web":
             # On a busy machine, even its failure can take more than a second.
