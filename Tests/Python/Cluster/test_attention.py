@@ -49,7 +49,11 @@ def trigger(node, name, payload, runner="default", **fields):
 def follow(node, output):
     """Runs the commands to which `status` points, and returns what they print."""
     commands = re.findall(r"^  see: hero-supervisor (.*)", output, re.M)
-    return [node.cli(*shlex.split(command)).stdout for command in commands]
+    runs = [node.cli(*shlex.split(command), check=False) for command in commands]
+    for done in runs:
+        # While a member is down, a command prints what there is and then fails.
+        assert done.returncode == 0 or (done.returncode == 1 and "--allow-partial" in done.stderr), done
+    return [done.stdout for done in runs]
 
 
 def submit_unplaceable(node, prefix, *flags):
