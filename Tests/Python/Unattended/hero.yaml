@@ -26,6 +26,7 @@ templates:
     params:
       COUNT: {pattern: "[0-9]+"}
     strict: true
+    sequential: false
     steps:
       fetch:
         payload: '@APP@/record start; seq "$COUNT" >rows; sleep 1; @APP@/record end'
