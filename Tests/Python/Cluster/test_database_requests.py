@@ -285,7 +285,7 @@ def pipelines(t):
     t.measure_command("job stop, of a run", f"{t.name}-run")
     t.measure_call("template.run", "resumed", name=t.name, id=f"{t.name}-run", resume=True)
     file = t.node.sandbox.path / f"{t.name}.yaml"
-    file.write_text(json.dumps({"steps": steps}))
+    file.write_text(json.dumps({"sequential": False, "steps": steps}))
     t.measure_command("job submit --pipeline", str(file), "-r", t.name)
 
 

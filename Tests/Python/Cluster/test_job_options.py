@@ -292,12 +292,15 @@ def test_resume_repeats_only_the_steps_whose_result_may_change(walk, kind):
         body = {"steps": {"first": BASE} | {name: BASE | fields(name) for name in names}}
         if kind == "template":
             walk.node.call("template.set", name="resumed", **body)
-        return f"--{kind}", "resumed" if kind == "template" else walk.write(body)
+        return f"--{kind}", "resumed" if kind == "template" else walk.write(body | {"sequential": False})
 
     def ends():
         return {name: walk.node.call("job.get", job_id=f"{run}.{name}")["completed_at"] for name in names}
 
-    walk.node.cli("job", "run", "--id", run := new_id(), *define(lambda name: written([name])))
+    def option(name):
+        return written([name]) | ({"retry_on": []} if name == "max_attempts" else {})
+
+    walk.node.cli("job", "run", "--id", run := new_id(), *define(option))
     before, affected = ends(), walk.having("affects_result") & set(names)
     resume = "job", "run", "--resume", run, *define(lambda name: {})
     discarded = json.loads(walk.node.cli(*resume, "--dry-run", "--json").stdout)["discard"]
@@ -306,7 +309,7 @@ def test_resume_repeats_only_the_steps_whose_result_may_change(walk, kind):
     for name in "always", "input_from":
         reasons[name] = reasons[name].replace("after, ", "")
     assert reasons == {name: f"{name} changed" for name in affected}
-    walk.node.cli(*resume)
+    walk.node.cli(*resume, "--yes")
     assert {name for name, end in ends().items() if end != before[name]} == affected
 
 

@@ -35,7 +35,7 @@ def test_retention_spares_dependencies_and_the_jobs_of_unfinished_runs_and_array
         "train": {"payload": gates.job("train", "late")["payload"]},
         "report.v1": {"input_from": ["prep", "train"], "payload": f"cat prep/stdout >{report}", "array": "1"},
     }
-    (sandbox.path / "steps").write_text(json.dumps({"runner": "late", "steps": steps}))
+    (sandbox.path / "steps").write_text(json.dumps({"runner": "late", "sequential": False, "steps": steps}))
     late.cli("job", "submit", "--pipeline", "steps", "--id", "ml.1", "--context", "other")
     late.call("jobs.submit", jobs=[job("user", "late", after=["plain", "ml.1.train"]), job("plain", "early")])
     hold = gates.job("member", "early")["payload"]
