@@ -76,7 +76,7 @@ struct ExecutionTests {
     options.maxOutputBytes = 1000
     try await TestNode.run(options) { node async throws in
       let long = job("j", "head -c 3000000 /dev/zero | tr '\\0' x; echo done >&2")
-      let error = try await failure { try await node.run(long) }
+      let error = try await SupervisorAPITests.failure { try await node.run(long) }
       #expect(error.code == -32008 && error.data["cause"] == "output_truncated" && error.data["status"] == "completed")
       #expect(error.data["dropped_bytes"] == 2_999_000)
       #expect(try await node.error("job.result", ["j"]).data == error.data)
@@ -101,7 +101,7 @@ struct ExecutionTests {
   @Test func `output that is not UTF-8 is an error, and a replacement character of the job's own is none`() async throws
   {
     try await TestNode.run { node async throws in
-      let error = try await failure { try await node.run(job("j", #"printf 'a\377é'"#)) }
+      let error = try await SupervisorAPITests.failure { try await node.run(job("j", #"printf 'a\377é'"#)) }
       #expect(error.code == -32008 && error.data["cause"] == "output_not_text")
       let allowed = try await node.call("job.result", ["job_id": "j", "allow_partial": true])
       #expect(allowed == ["success": "a\u{FFFD}é"])
