@@ -11,8 +11,8 @@ package struct StrictScript {
 
   private static let trapVariable = "HERO_ON_ERROR"
   /// `STAGE || …` would turn `errexit` off within the stage, and a built-in's SIGPIPE would kill the test too. In the
-  /// background, bash runs this trap only for parentheses. The first blank keeps them from joining others as `((`.
-  private static let forgiveness = " ( trap 'exit $(($?==141?0:$?))' EXIT; "
+  /// background, bash runs this trap only for parentheses. Without the braces, it would miscount the later lines.
+  private static let forgiveness = "{ ( trap 'exit $(($?==141?0:$?))' EXIT; "
   /// Keeps the variable far below the limit of execve(2).
   private static let maximumQuotedLines = 100
 
@@ -60,11 +60,11 @@ package struct StrictScript {
       guard index < reader || commands.program(of: stage)?.elementsEqual("yes".utf8) == true else { continue }
       let (start, end) = (stage.bytes.lowerBound, stage.bytes.upperBound)
       if commands.isKilledBySignal(stage) {
-        insertions += [(start, forgiveness + "( "), (end, " ) )")]
+        insertions += [(start, forgiveness + "( "), (end, " ) ); }")]
       } else {
         // cat dies of SIGPIPE before the stage can see a closed pipe, and its status outranks the stage's.
         let pipe = stage.pipesErrors ? "|&" : "|"
-        insertions += [(start, forgiveness + "set -o pipefail; ( "), (end, " ) \(pipe) /bin/cat )")]
+        insertions += [(start, forgiveness + "set -o pipefail; ( "), (end, " ) \(pipe) /bin/cat ); }")]
       }
       // With -p, tee completes its files after its reader has left.
       if !isEndless, source[stage.bytes].starts(with: "tee ".utf8) { insertions.append((start + 3, " -p")) }

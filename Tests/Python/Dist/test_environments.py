@@ -211,8 +211,15 @@ def test_declared_variables_replace_those_of_the_image(node, declared, expected)
     assert run_job(node, NAMES_IMAGE, *options, "echo $PATH $HOME $LANG $TZ $HERO_DECLARED") == f"{expected}\n"
 
 
-def test_background_processes_are_killed_and_named(node):
-    script = "sleep 600 & sleep 600 & setsid tail -f /dev/null &"
+def test_background_processes_finish_or_fail_the_job(node):
+    assert node.cli("run", "--executor=alpine", "(sleep 4; echo late) &").stdout == "late\n"
+    done = node.cli("run", "--executor=alpine", "sleep 600 &", check=False)
+    assert done.returncode == 1 and "killed 1 process still running 10 s after the command ended (sleep)" in done.stderr
+    assert not leftovers(node)
+
+
+def test_daemons_are_killed_and_named(node):
+    script = "setsid sleep 600 & setsid sleep 600 & setsid tail -f /dev/null &"
     done = node.cli("run", "--id=left", "--executor=alpine", script)
     note = r"killed 3 processes that the command left running \((sleep, tail|tail, sleep)\); set wait_for"
     assert re.search(note, done.stderr) and re.search(note, node.cli("job", "show", "left").stdout)
