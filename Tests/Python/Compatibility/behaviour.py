@@ -327,6 +327,8 @@ ERRORS = {
 ENDED = ["failed", "killed", "slow", "dependent", "expired", "stopped", "no-secret", "no-artifact"]
 ENDED += ["no-directory", "strict", "forced", "rules.check", "rules.skipped", "rules.teardown", "words", "twice"]
 ENDED += ["coded", "waits", "ordered.a"]
+# A command that is now refused on purpose is repeated with this change, because later commands need what it creates.
+REWORDINGS = {'"PERL5LIB"': '"ENV"'}
 WEBHOOK_SECRET = "whsec_c2VjcmV0LWZvci10ZXN0cy1vbmx5LTI0"
 
 
@@ -336,6 +338,9 @@ def commands(node, lines):
         words.insert(words.index("--") if "--" in words else len(words), "--json")
         done = node.cli(*words, check=False)
         yield f"`{line}` exits with {done.returncode}"
+        for old, new in REWORDINGS.items():
+            if old in line and done.returncode != 0:
+                done = node.cli(*(word.replace(old, new) for word in words))
         if line.startswith("service restart clock"):
             # Otherwise a rollback has a target only if the restart has overtaken the update before it.
             node.cli("service", "update", "clock", "--stop-grace", "2s", "--no-wait")

@@ -84,7 +84,7 @@ def collect(binary, fixtures):
             yield f"the certificate of {member.name} names {MEMBER_NAME}: {MEMBER_NAME in member.certified_names()}"
         yield from values("secrets at a new member", wait_for("the secret", lambda: joined.call("secret.list")))
 
-        first.run("store", "export", "--output", sandbox.path / "export.jsonl")
+        first.run("store", "export", "--allow-partial", "--output", sandbox.path / "export.jsonl")
         recovery = ["--recover", first.data / "recovery.json"]
         yield from shape("`cluster init` output", recovered.json("cluster", "init", *recovery, *recovered.flags))
         recovered.run("store", "import", sandbox.path / "export.jsonl")

@@ -40,10 +40,10 @@ HALFWAY = {"name": "halfway", "code": {"prepare": "echo prepared >made", "before
 LARGE = {f"V{number}": "0123456789" * 10_000 for number in range(8)}
 
 
-def deploy(node, version, word):
+def deploy(node, version, word, check=True):
     (node.sandbox.path / "app/version").write_text(f"{version} ")
     (node.sandbox.path / "app.yaml").write_text(APPLIED % {"word": word, "report": REPORT})
-    node.cli("apply", "-f", "app.yaml")
+    return node.cli("apply", "-f", "app.yaml", check=check)
 
 
 def fill_service(node):

@@ -38,6 +38,7 @@ steps:
   beside: {{command: &script '{SCRIPT}'}}
   last: {{after: [gate], command: *script}}
 """
+RUNNERS = ["plain", "plain-paused", "plain-gate"]
 HALF_FINISHED = ["plain-steps:half", "plain-pipeline"]
 
 
@@ -84,22 +85,31 @@ def runs(node):
     yield from result(node, "the half-finished run", "plain-steps:half")
 
 
-def service(node):
+def service_output(node):
+    """Returns the output of the present copy, once it is complete."""
+
     def printed():
-        """Returns the output of the present copy, once it is complete."""
         pid = node.call("service.get", name="plain")["copies"][0].get("pid")
         logged = node.call("service.logs", name="plain")["lines"]
         lines = [line["text"] for line in logged if line["stream"] == "stdout"]
         return lines[-4:-1] if lines[-1:] == [f"copy {pid}"] else None
 
+    return wait_for("the output of service plain", printed)
+
+
+def service(node):
     wait_for_services(node, plain="running")
     yield from values("service plain", node.call("service.get", name="plain"), ["copies", "reason", "ready"])
-    yield f"service plain prints {wait_for('the output of service plain', printed)}"
+    yield f"service plain prints {service_output(node)}"
+
+
+def wait_for_runners(node):
+    for name in RUNNERS:
+        wait_for(f"runner {name}", lambda name=name: "result" in node.respond("get_runner_status", [name]))
 
 
 def collect(node):
-    for name in ("plain", "plain-paused", "plain-gate"):
-        wait_for(f"runner {name}", lambda name=name: "result" in node.respond("get_runner_status", [name]))
+    wait_for_runners(node)
     yield from jobs(node)
     yield from runs(node)
     yield from service(node)

@@ -1,17 +1,19 @@
 """Records data that uses every feature, and yields facts about what a node reads from it and then does with it."""
 
+import contextlib
 import gzip
 import hashlib
 import json
 import re
 import subprocess
 
-from live_nodes import ENVIRONMENT, Node, Sandbox, job, postgres_program, wait_for
+from live_nodes import ENVIRONMENT, Sandbox, job, postgres_program, wait_for
 
 from . import archives, attachments, catalog, controls, deployments, meanings, orders, spool
 from .behaviour import WEBHOOK_SECRET, metrics
 from .facts import shape, values
 from .receiver import Receiver
+from .results import PartialNode
 
 FUTURE = "2090-01-01T00:00:00Z"
 BACKOFF = {"kind": "linear", "seconds": 0.01, "factor": 3, "max_seconds": 9, "jitter": 0}
@@ -65,7 +67,7 @@ def node_with_webhook(sandbox, binary, store, status):
         # Its job runs until the recording node is killed, and ends immediately on the next one.
         "executors": {"hang": {"command": ["/bin/echo", "recovered"] if status == 200 else ["/bin/sleep", "600"]}},
     }
-    return Node(sandbox, binary, "n1", config), store.get("postgres", {}).get("url"), receiver
+    return PartialNode(sandbox, binary, "n1", config), store.get("postgres", {}).get("url"), receiver
 
 
 def fill(node):
@@ -106,15 +108,19 @@ def fill(node):
     return issued
 
 
-def record(binary, fixtures, kind):
+def record(binary, fixtures, kind, filling=contextlib.nullcontext):
+    """`filling` makes a context from the running node, in which the data is stored."""
     with Sandbox() as sandbox:
         node, url, receiver = node_with_webhook(sandbox, binary, sandbox.store(kind), status=503)
         catalog.configure(node)
+        # A node without a cluster key cannot confine its jobs, and would refuse the keys of scope user.
+        node.variables["HERO_JOBS_CONFINE"] = "false"
         # With PostgreSQL, a clean stop leaves the file `instance.stopped`.
         node.start().stop()
-        issued = fill(node.start())
-        wait_for("a failed webhook delivery", receiver.messages)
-        gate = spool.fill(node)
+        with filling(node.start()):
+            issued = fill(node)
+            wait_for("a failed webhook delivery", receiver.messages)
+            gate = spool.fill(node)
         orders.begin_stops(node)
         spool.kill_with_result(node, url, gate)
         (sandbox.path / "issued.json").write_text(json.dumps(issued))
@@ -202,18 +208,25 @@ def continued(node):
     yield f"start order: {[leased['job']['id'] for fetched in fetches for leased in fetched]}"
 
 
+def restored(sandbox, binary, fixtures, store):
+    """Returns a node with the recorded data that has not started yet, and the receiver of its webhook."""
+    [kind] = store
+    node, url, receiver = node_with_webhook(sandbox, binary, store, status=200)
+    archives.unpack(fixtures / f"{kind}.tar.xz", node)
+    if has_catalog(fixtures):
+        catalog.configure(node)
+    if url:
+        dump = gzip.decompress((fixtures / "postgres.sql.gz").read_bytes())
+        restore = [postgres_program("psql"), "-X", "-1", "-v", "ON_ERROR_STOP=1", "-f-", url]
+        subprocess.check_output(restore, input=dump, env=ENVIRONMENT)
+    return node, receiver
+
+
 def reopened(binary, fixtures, store):
     [kind] = store
     with Sandbox() as sandbox:
-        node, url, receiver = node_with_webhook(sandbox, binary, store, status=200)
-        archives.unpack(fixtures / f"{kind}.tar.xz", node)
+        node, receiver = restored(sandbox, binary, fixtures, store)
         issued = archives.issued(fixtures / f"{kind}.tar.xz")
-        if has_catalog(fixtures):
-            catalog.configure(node)
-        if url:
-            dump = gzip.decompress((fixtures / "postgres.sql.gz").read_bytes())
-            restore = [postgres_program("psql"), "-X", "-1", "-v", "ON_ERROR_STOP=1", "-f-", url]
-            subprocess.check_output(restore, input=dump, env=ENVIRONMENT)
         yield from jobs(node.start(), has_history=True)
         events = node.call("events.list", after=issued["cursor"], limit=1000)["events"]
         # These jobs may have continued since the node started.
