@@ -21,7 +21,8 @@ from . import (
     succession,
 )
 from .catalog import Catalog
-from .cluster import DIRECTIONS, OLD_BINARY, PREVIOUS_RELEASE, Cluster, present
+from .cluster import DIRECTIONS, NEW_PROTOCOL, OLD_BINARY, Cluster, expect_refusal, present
+from .defaults import Defaults
 from .features import Features
 from .inventory import Inventory
 from .workload import Workload
@@ -40,34 +41,44 @@ def use_everything(nodes, node, step, features, catalog):
     controls.use(nodes, node, step)
     orders.use(nodes, node, step)
     deployments.use(nodes, node, step)
-    for member in nodes:
-        calls.expect(member.call("cluster.status")["oldest_release"], PREVIOUS_RELEASE)
 
 
 def roll(store):
-    """Upgrades each node, and then takes each back."""
+    """Takes each node up and back beside an old member, and then upgrades all."""
     with Sandbox() as sandbox:
         cluster = Cluster(sandbox, sandbox.store(store))
         nodes = cluster.nodes
         workload = Workload(sandbox, nodes)
         workload.start()
         features, catalog, inventory = Features(sandbox, nodes), Catalog(sandbox, nodes), Inventory(OLD_BINARY)
-        with cluster.under_load(workload):
-            use_everything(nodes, nodes[0], "start", features, catalog)
-            for (direction, binary), node in itertools.product(DIRECTIONS, nodes):
-                step = f"{direction}-{node.name}"
-                inventory.take(node)
+        defaults = Defaults(sandbox, nodes)
+
+        def replace(step, replaced, binary):
+            inventory.take(replaced[-1])
+            for node in replaced:
                 cluster.replace(node, binary)
                 # Give it running jobs again, so that nodes of both versions work at the same time.
                 node.call("runner.move", name=f"load-{node.name}", node=node.name)
-                workload.wait_for_progress()
-                count = inventory.compare(node)
+            workload.wait_for_progress()
+            versions = {member["name"]: member["version"] for member in node.call("cluster.members")}
+            print(f"{store}: {step} kept {inventory.compare(node)} facts, versions {versions}", flush=True)
+
+        with cluster.under_load(workload):
+            use_everything(nodes, nodes[0], "start", features, catalog)
+            defaults.use_beside_old_member(nodes[0], "start")
+            for step, node, binary in cluster.round_trip():
+                replace(step, [node], binary)
                 use_everything(nodes, node, step, features, catalog)
-                versions = {member["name"]: member["version"] for member in node.call("cluster.members")}
-                print(f"{store}: {step} kept {count} facts, versions {versions}", flush=True)
+                defaults.use_beside_old_member(node, step)
+            replace("up-all", nodes, BINARY)
+            defaults.use_when_upgraded(nodes[0])
+            use_everything(nodes, nodes[0], "up-all", features, catalog)
         catalog.finish_run(nodes[0], *catalog.in_flight)
         features.verify()
-        print(f"ok: {store}: {workload.verify()}", flush=True)
+        summary = workload.verify()
+        nodes[-1].stop()
+        expect_refusal(nodes[-1], OLD_BINARY, NEW_PROTOCOL)
+        print(f"ok: {store}: {summary}", flush=True)
 
 
 def return_to_old_node(store):
@@ -82,8 +93,10 @@ def return_to_old_node(store):
         second = first | {"listen": f"127.0.0.1:{sandbox.port()}", "seeds": [first["listen"]]}
         new = Node(sandbox, BINARY, "new", config | {"cluster": first}).start()
         new.call("register_runner", name="r", queue="r")
-        jobs = [job("large", "r", "seq -f %0999.0f 1100"), job("interrupted", "r", "echo started; sleep 600")]
-        new.call("jobs.submit", jobs=jobs)
+        # Bare jobs have no defaults, which would keep the old node out.
+        for bare in job("large", "r", "seq -f %0999.0f 1100"), job("interrupted", "r", "echo started; sleep 600"):
+            new.call("jobs.create", job=bare)
+            new.call("job.start", job_id=bare["id"])
         wait_for("the second job", lambda: new.call("job.logs", job_id="interrupted")["data"])
         new.call("runner.pause", name="r")
         new.stop()
@@ -127,7 +140,7 @@ def move_store():
 
 
 def check(store):
-    rollback.check(store, OLD_BINARY)
+    rollback.check(store)
     roll(store)
     alerts.check(store, OLD_BINARY)
     return_to_old_node(store)

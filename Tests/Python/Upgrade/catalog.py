@@ -73,7 +73,8 @@ class Catalog:
 
     def check_services(self, step):
         def states(node):
-            return {service["name"]: (service["state"], service["ready"]) for service in node.call("service.list")}
+            services = [service for service in node.call("service.list") if service["runner"] != "anywhere"]
+            return {service["name"]: (service["state"], service["ready"]) for service in services}
 
         def printed(node):
             lines = node.call("service.logs", name="everywhere", tail=1000)["lines"]

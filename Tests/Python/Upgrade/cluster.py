@@ -8,13 +8,16 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from live_nodes import BINARY, Node, wait_for
+from live_nodes import BINARY, PATIENCE, Node, wait_for
 
 OLD_BINARY = Path(os.environ["HERO_OLD_BINARY"]).resolve()
 # The release before the previous one, which cannot share a cluster with this version.
 OLDER_BINARY = Path(os.environ["HERO_OLDER_BINARY"]).resolve()
-PREVIOUS_RELEASE = "0.6.0"
+PREVIOUS_RELEASE, NEW_RELEASE = "0.6.0", "0.7.0"
+PREVIOUS_PROTOCOL, NEW_PROTOCOL = 9, 10
 DIRECTIONS = [("up", BINARY), ("back", OLD_BINARY)]
+# Each of three nodes goes up and back. An old member always remains, or new work would end the way back.
+ROUND_TRIP = ["up-n1", "up-n2", "back-n1", "up-n3", "back-n2", "back-n3"]
 # Stands in for the installed program, so that a test can act while the node runs neither version.
 DELAYED_PROGRAM = """#!/usr/bin/python3 -IS
 import os, sys, time
@@ -28,6 +31,23 @@ os.execv({binary!r}, sys.argv)
 
 def present(node):
     return {member["name"] for member in node.call("cluster.members") if member["state"] in ("alive", "suspect")}
+
+
+def expect_oldest_release(nodes, release):
+    def found():
+        return {node.call("cluster.status")["oldest_release"] for node in nodes}
+
+    wait_for(lambda: f"data for {release}, not {found()}", lambda: found() == {release})
+
+
+def expect_refusal(node, binary, protocol):
+    """Starts a stopped node with a release that would misread its data."""
+    node.binary = binary
+    log = node.sandbox.path / f"{node.name}.log"
+    start = log.stat().st_size if log.exists() else 0
+    Node.launch(node)
+    status, text = node.process.wait(PATIENCE), log.read_bytes()[start:].decode()
+    assert status == 2 and f"a newer release: it needs protocol {protocol}," in text, f"exit status {status}"
 
 
 def running_version(node):
@@ -72,6 +92,12 @@ class Cluster:
 
     def wait_until_whole(self):
         wait_for("all members at every node", lambda: all(len(present(node)) == len(self.nodes) for node in self.nodes))
+
+    def round_trip(self):
+        """Yields the name, the node and the program of each step."""
+        for step in ROUND_TRIP:
+            direction, name = step.split("-")
+            yield step, next(node for node in self.nodes if node.name == name), dict(DIRECTIONS)[direction]
 
     @contextmanager
     def replacing(self, node, binary):

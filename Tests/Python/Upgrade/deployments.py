@@ -2,7 +2,7 @@
 
 import json
 
-from live_nodes import job, wait_for
+from live_nodes import BINARY, job, wait_for
 
 from .calls import expect
 from .cluster import DIRECTIONS
@@ -43,6 +43,9 @@ def use_releases(nodes, entry, step):
 
 def use_background_processes(nodes, entry, step):
     expect_output(run_everywhere(nodes, entry, f"late-{step}", "(sleep 0.5; echo late) &", wait_for="all"), "late\n")
+    if all(node.binary == BINARY for node in nodes):
+        # Such a job now fails, which `defaults.py` checks.
+        return
     for name in run_everywhere(nodes, entry, f"leftover-{step}", "sleep 600 &"):
         assert NOTE in entry.call("job.logs", job_id=name, stream="stderr")["data"], name
         assert NOTE in entry.call("job.history", job_id=name)[-1]["reason"], name

@@ -3,7 +3,7 @@
 import itertools
 import json
 
-from live_nodes import job, wait_for
+from live_nodes import BINARY, job, wait_for
 
 from .calls import expect
 
@@ -60,7 +60,8 @@ class Features:
         number = next(self.numbers)
         name = f"features-{number}"
         self.apply(entry, binary, number)
-        expect(run("job", "result", run("schedule", "trigger", "applied").strip()), "a ***\n")
+        partial = ["--allow-partial"] if binary == BINARY else []
+        expect(run("job", "result", *partial, run("schedule", "trigger", "applied").strip()), "a ***\n")
         entry.call("secret.set", runner="applied", name=name, value="x" * 2000)
         array = ["--runner", "applied", "--array", "1-3", "--secret-env", f"S={name}", "echo $HERO_INDEX ${#S}"]
         expect(run("job", "run", *array), "1 2000\n2 2000\n3 2000\n")

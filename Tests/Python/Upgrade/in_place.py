@@ -4,10 +4,12 @@ import fcntl
 import itertools
 from pathlib import Path
 
-from live_nodes import Sandbox, job, wait_for
+from Compatibility.results import with_partial_result
+from live_nodes import BINARY, Sandbox, job, wait_for
 
 from .calls import expect
-from .cluster import DIRECTIONS, OLD_BINARY, Cluster
+from .cluster import DIRECTIONS, NEW_RELEASE, OLD_BINARY, PREVIOUS_RELEASE, Cluster, expect_oldest_release
+from .defaults import SCRIPT, STRICT_FAILURE
 from .inventory import Inventory
 from .workload import Workload
 
@@ -67,8 +69,9 @@ class KeptWork:
 
     def submit(self, name, placement, before, after):
         fields = {"timeout": 3600, "secret_env": {"S": "s"}} | placement
-        submitted = job(name, payload=self.script(name, before, after), **fields)
-        expect(self.entry.call("jobs.submit", jobs=[submitted]), [{"id": name}])
+        # A bare job leaves the way back open, also on a single node.
+        self.entry.call("jobs.create", job=job(name, payload=self.script(name, before, after), **fields))
+        self.entry.call("job.start", job_id=name)
         return self.pid(name)
 
     def placements(self, node):
@@ -80,7 +83,7 @@ class KeptWork:
             yield "at-peer", {"runner": f"cluster-{node.name}", "require": [f"node={peer.name}"]} | needs
 
     def check_job(self, name, result, stdout, stderr=""):
-        outcome = self.entry.call("job.result", job_id=name)
+        outcome = with_partial_result(self.entry, self.entry.respond("job.result", [name])).get("result")
         assert outcome == result, f"{name} ended with {str(outcome)[:200]}"
         for stream, wanted in {"stdout": stdout, "stderr": stderr}.items():
             part, text = {"offset": 0, "eof": False}, ""
@@ -94,7 +97,11 @@ class KeptWork:
     def start_service(self, name, node, gap):
         after = f"{gap.wait}; echo ' a line'; {self.end.wait}; echo last; exec sleep 6000"
         payload = self.script(name, "echo first; printf half", after)
-        self.entry.call("service.create", name=name, runner=f"local-{node.name}", node=node.name, payload=payload)
+        settings = {"runner": f"local-{node.name}", "node": node.name, "payload": payload}
+        if all(each.binary == BINARY for each in self.nodes):
+            # The default would end the way back.
+            settings["strict"] = False
+        self.entry.call("service.create", name=name, **settings)
         self.pid(name)
         self.services.append(name)
 
@@ -155,17 +162,40 @@ class KeptWork:
         return f"{len(names)} jobs and services kept their processes"
 
 
+def is_confined(node):
+    name = f"confined-{len(node.jobs(fields=['status']))}"
+    return "error" in node.call("job.run", job=job(name, f"local-{node.name}", f"cat {node.config} >/dev/null"))
+
+
+def expect_confinement(node, older_service):
+    """A key that can submit makes the new version confine new processes, and name those that it has kept."""
+
+    def older_processes():
+        notes = node.call("cluster.attention").get("notes", [])
+        return "".join(note["detail"] for note in notes if note["kind"] == "unconfined_processes")
+
+    assert is_confined(node), f"{node.name} does not confine jobs"
+    wait_for(f"a note about service {older_service}", lambda: f"service {older_service}" in older_processes())
+
+
 def restart_alone(store):
+    """The node goes up and back, first with only an admin's key and then with another."""
     with Sandbox() as sandbox:
         cluster = Cluster(sandbox, sandbox.store(store), size=1)
         kept = KeptWork(sandbox, cluster.nodes)
+        [node] = cluster.nodes
         for direction, binary in DIRECTIONS:
-            kept.restart(cluster, cluster.nodes[0], binary, direction)
+            kept.restart(cluster, node, binary, direction)
+            assert not is_confined(node)
+        node.call("key.create", name="submitter", scopes=["user"])
+        kept.restart(cluster, node, BINARY, "up-with-key")
+        expect_confinement(node, older_service="up-with-key")
+        kept.restart(cluster, node, OLD_BINARY, "back-with-key")
         print(f"ok: {store}: a single node in place: {kept.verify()}", flush=True)
 
 
 def restart_cluster(store):
-    """Upgrades each node under load, and then takes each back."""
+    """Under load, takes each node up and back beside an old member, and then upgrades all."""
     with Sandbox() as sandbox:
         cluster = Cluster(sandbox, sandbox.store(store), slots=32)
         workload, inventory = Workload(sandbox, cluster.nodes), Inventory(OLD_BINARY)
@@ -174,13 +204,28 @@ def restart_cluster(store):
         with cluster.under_load(workload):
             wait_for("the workers", lambda: cluster.nodes[0].call("service.get", name="workers")["ready"] == 3)
             workers = sorted(kept.copies("workers"))
-            for (direction, binary), node in itertools.product(DIRECTIONS, cluster.nodes):
-                step = f"{direction}-{node.name}"
+
+            def restart(step, node, binary):
                 inventory.take(node)
                 kept.restart(cluster, node, binary, step)
                 workload.wait_for_progress()
                 expect(sorted(kept.copies("workers")), workers)
                 print(f"{store}: {step} in place kept {inventory.compare(node)} facts", flush=True)
+
+            for step in cluster.round_trip():
+                restart(*step)
+                expect_oldest_release(cluster.nodes, PREVIOUS_RELEASE)
+            *others, last = cluster.nodes
+            last.call("key.create", name="submitter", scopes=["user"])
+            for node in others:
+                with cluster.restart_in_place(node, BINARY):
+                    pass
+            restart("up-all", last, BINARY)
+            last.call("jobs.submit", jobs=[job("strict", f"local-{last.name}", SCRIPT)])
+            assert STRICT_FAILURE in last.call("job.result", job_id="strict")["error"]
+            expect_oldest_release(cluster.nodes, NEW_RELEASE)
+            for node in cluster.nodes:
+                expect_confinement(node, older_service=f"up-{node.name}")
         print(f"ok: {store}: in place: {kept.verify()}; {workload.verify()}", flush=True)
 
 

@@ -11,6 +11,9 @@ CHANGING += ["state", "reason", "problem", "delivered", "failed", "given_up", "m
 # A batch has one timeout, however many calls it has.
 BATCH_SIZE = 25
 
+# The new version prints these for work without its defaults. The old one prints the fields only where they are stated.
+DECLINED = (".strict = false", '.wait_for = "main"')
+
 
 def field(fact):
     return re.sub(r"\{.*?\}|\[\d+\]| = .*| has length \d+", "", fact)
@@ -18,7 +21,11 @@ def field(fact):
 
 def definitions(node):
     for runner in node.call("list_runners"):
-        yield from values(f"runner {{{runner}}}", node.call("runner.get", name=runner))
+        settings = node.call("runner.get", name=runner)
+        if settings["default_timeout_seconds"] == 300:
+            # The default of an old owner, and the only one that changes for stored work. No runner here states it.
+            settings["default_timeout_seconds"] = 86400
+        yield from values(f"runner {{{runner}}}", settings)
     for kind in ("schedule", "service", "key", "webhook"):
         for listed in node.call(f"{kind}.list"):
             yield from values(f"{kind} {{{listed['name']}}}", listed, [*CHANGING, "node"])
@@ -62,6 +69,6 @@ class Inventory:
         """An old node need not report the fields that only the new version has."""
         lost = self.facts - self.read(node)
         if node.binary == self.old_binary:
-            lost = {fact for fact in lost if field(fact) in self.old_fields}
+            lost = {fact for fact in lost if field(fact) in self.old_fields and not fact.endswith(DECLINED)}
         assert not lost, "\n  ".join([f"no longer true at {node.name}:", *sorted(lost)[:40]])
         return len(self.facts)
