@@ -90,7 +90,9 @@ HEAD = {
     "head of a writer that ignores SIGPIPE": completes("(trap '' PIPE; cat $BIG) | head -1", "1\n"),
     "head after tee": completes("cat $BIG | tee copy | head -1\nwc -l <copy", "1\n200000\n"),
     "head of a stream that goes quiet": completes("echo ready >log\ntail -f log | head -1", "ready\n"),
-    "head of a dump that breaks": fails("broken-dump | head -1\necho no", "broken-dump", "line 1", stdout="CREATE TABLE t\n"),
+    "head of a dump that breaks": fails(
+        "broken-dump | head -1\necho no", "broken-dump", "line 1", stdout="CREATE TABLE t\n"
+    ),
     "head of a group that fails": fails("{ ls absent; echo no; } | head -1\necho no", "ls absent", "line 1"),
     "head only as text": completes("echo 'a | head -1' \"b | grep -q c\" # d | head", "a | head -1 b | grep -q c\n"),
     "head of a missing file": fails("cat absent | head -1\necho no", "cat absent", "line 1"),

@@ -150,5 +150,5 @@ def test_a_concurrency_that_the_nodes_cannot_reach_is_named(node):
     text = "name: wide\nrunners: {wider: {workers: cluster, concurrency: 999}, open: {workers: cluster}}"
     file.write_text(text)
     for flags in ["--dry-run"], []:
-        assert [warning in line for line in node.cli("apply", "-f", file.name, *flags).stderr.splitlines()].count(True) == 1
+        assert node.cli("apply", "-f", file.name, *flags).stderr.count(warning) == 1
     assert warning not in node.cli("apply", "-f", file.name).stderr
