@@ -87,12 +87,13 @@ package struct ConfigurationLoader {
 
     let directory = DataDirectory.chosen(dataDirectory, environment: environment)
     let (name, nameProblem) = resolveNodeName(tree["node_name"])
-    let reading = ConfigurationSchema.read(tree, node: name ?? .placeholder, directory: directory, findings: findings)
+    let resolver = ReferenceResolver(environment: environment, missingSecrets: missingSecrets, findings: findings)
+    var reading = ConfigurationSchema.read(tree, node: name ?? .placeholder, directory: directory, findings: findings)
     ConfigurationChecks.run(reading, of: name ?? .placeholder, findings)
+    reading.clusterKeys = resolver.withUserKey(reading.clusterKeys, "cluster.keys")
     if let contents { ConfigurationChecks.checkLiteralKeys(reading, in: contents, findings) }
     if let nameProblem { findings.problem("", nameProblem.message, nameProblem.source) }
 
-    let resolver = ReferenceResolver(environment: environment, missingSecrets: missingSecrets, findings: findings)
     var cluster = reading.cluster
     cluster.keys = resolver.encryptionKeys(reading.clusterKeys, "cluster.keys")
     cluster.tls = resolver.clusterTLS(cluster.tls, for: name)

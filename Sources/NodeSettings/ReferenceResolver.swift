@@ -32,6 +32,17 @@ struct ReferenceResolver {
     return found + untrimmed
   }
 
+  /// Replaces `UserClusterKey.reference` by its file; on failure, reports the problem and leaves it out.
+  func withUserKey(_ references: [SecretReference], _ setting: String) -> [SecretReference] {
+    references.enumerated().compactMap { index, reference in
+      guard reference == UserClusterKey.reference else { return reference }
+      do throws(SecretReference.Failure) { return try UserClusterKey.file(environment: environment) } catch {
+        report("\(setting)[\(index)]", error.reason, findings.source(of: setting), mayWorkElsewhere: true)
+        return nil
+      }
+    }
+  }
+
   /// Loads encryption keys; on failure, reports the problems and returns no keys.
   func encryptionKeys(_ references: [SecretReference], _ setting: String) -> ClusterKeys {
     let source = findings.source(of: setting)

@@ -1,4 +1,5 @@
 import Terminal
+import TestKit
 import Testing
 
 @testable import NodeSettings
@@ -11,11 +12,19 @@ struct ConfigurationSchemaTests {
     String(decoding: try FileBytes.read("\(Self.root)/\(path)").bytes, as: UTF8.self)
   }
 
-  @Test("accepts cluster.example.json with its key, also when confined, with every address on loopback")
+  @Test("accepts cluster.example.json, also when confined, with every address on loopback")
   func exampleLoads() throws {
-    let environment = ["CLUSTER_KEY": String(repeating: "1f", count: 32), "HERO_JOBS_CONFINE": "true"]
-    let loaded = try ConfigurationLoader(file: "\(Self.root)/cluster.example.json", environment: environment).load()
+    func load(home: String) throws -> ConfigurationLoader.Loaded {
+      let environment = ["HOME": home, "HERO_JOBS_CONFINE": "true"]
+      return try ConfigurationLoader(file: "\(Self.root)/cluster.example.json", environment: environment).load()
+    }
+    let (home, otherHome) = (TemporaryDirectory(), TemporaryDirectory())
+    let loaded = try load(home: home.path)
     let configuration = loaded.configuration
+    // One user's nodes share a key, which neither other users nor confined jobs have.
+    #expect(try load(home: home.path).configuration.cluster.keys.reveal() == configuration.cluster.keys.reveal())
+    #expect(try load(home: otherHome.path).configuration.cluster.keys.reveal() != configuration.cluster.keys.reveal())
+    #expect(configuration.privatePaths.contains("\(home.path)/.config/hero-supervisor/cluster.key"))
     #expect(loaded.warnings.isEmpty)
     #expect(configuration.runners.map(\.name.rawValue) == ["default"])
     #expect(configuration.api.listen.isLoopback && configuration.cluster.listen.isLoopback)
