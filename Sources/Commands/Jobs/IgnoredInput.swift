@@ -10,8 +10,7 @@ enum IgnoredInput {
   /// read what it needs.
   /// - Parameter paths: the files that the command has read, since `/dev/stdin` opens a file anew.
   static func refuse(unlessAmong paths: [String?]) throws(CommandFailure) {
-    guard !paths.contains("-"), let input = ownInput, hasData(input) || isUnreadFile(input, paths.compactMap(\.self))
-    else { return }
+    guard !paths.contains("-"), isPending || isUnreadFile(paths.compactMap(\.self)) else { return }
     throw .usage("standard input is not passed to the job, so nothing was submitted", hints: [hint])
   }
 
@@ -31,23 +30,22 @@ enum IgnoredInput {
     StandardStreams.warn(["standard input is not passed to the job; \(hint)"])
   }
 
-  private static var isPending: Bool { ownInput.map(hasData) ?? false }
-
-  /// `nil` unless standard input is meant for this command. One that the parent shares feeds a loop, a hook or a script.
-  private static var ownInput: stat? {
-    var input = stat()
-    return fstat(STDIN_FILENO, &input) == 0 && isSame("/proc/\(getppid())/fd/0", input) == false ? input : nil
-  }
-
-  private static func hasData(_ input: stat) -> Bool {
+  /// Whether a pipe to this command holds data. One that the parent shares feeds a loop, a hook or a script.
+  private static var isPending: Bool {
+    guard let input = input(ofType: S_IFIFO), isSame("/proc/\(getppid())/fd/0", input) == false else { return false }
     var pending = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
-    return input.st_mode & S_IFMT == S_IFIFO && poll(&pending, 1, 0) == 1 && pending.revents & Int16(POLLIN) != 0
+    return poll(&pending, 1, 0) == 1 && pending.revents & Int16(POLLIN) != 0
   }
 
   /// A file that is partly read belongs to an enclosing `while read` loop.
-  private static func isUnreadFile(_ input: stat, _ paths: [String]) -> Bool {
-    input.st_mode & S_IFMT == S_IFREG && input.st_size > 0 && lseek(STDIN_FILENO, 0, SEEK_CUR) == 0
-      && !paths.contains { isSame($0, input) == true }
+  private static func isUnreadFile(_ paths: [String]) -> Bool {
+    guard let input = input(ofType: S_IFREG) else { return false }
+    return input.st_size > 0 && lseek(STDIN_FILENO, 0, SEEK_CUR) == 0 && !paths.contains { isSame($0, input) == true }
+  }
+
+  private static func input(ofType type: mode_t) -> stat? {
+    var input = stat()
+    return fstat(STDIN_FILENO, &input) == 0 && input.st_mode & S_IFMT == type ? input : nil
   }
 
   /// `nil` if the path cannot be examined.
