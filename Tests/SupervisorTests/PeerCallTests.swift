@@ -327,6 +327,9 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
   try await peer.returning(NodeIsolation(node: usage.node, executors: [.shell: .sandbox])) {
     try await node.call(Calls.jobIsolation)
   }
+  let confinement = ConfinementReport(
+    node: usage.node, isPending: true, obstacles: ["o"], unwritableDirectories: ["/d"], olderProcesses: ["p"])
+  try await peer.returning(confinement) { try await node.call(Calls.confinement, false) }
   let service = ServiceName(trusted: "web")
   try await peer.returning(true) { try await node.call(Calls.occupiesService, service) }
   try await peer.returning(Bool?.some(true)) {

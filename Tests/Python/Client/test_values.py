@@ -13,6 +13,7 @@ class PickleTests(unittest.TestCase):
     def test_every_error_survives(self):
         samples = [kind(code, "message", {"a": 1}) for code, kind in {**errors.CODES, 1: errors.RPCError}.items()]
         samples += [errors.HTTPError("node", 502, "down"), errors.JobFailed(ValueError(threading.Lock()), 3, "id")]
+        samples += [errors.PartialResult(-32008, "cut", {"output": "a"}), errors.PartialAnswer("gap", [1], ("n2",))]
         kinds = {kind for kind in vars(errors).values() if isinstance(kind, type) and issubclass(kind, Exception)}
         samples += [kind("message") for kind in kinds - set(map(type, samples))]
         for error in samples:

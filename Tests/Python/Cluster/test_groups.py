@@ -30,7 +30,7 @@ def test_outputs_are_in_order_and_only_failed_members_are_retried(node):
     script = f"echo $HERO_INDEX; echo note $HERO_ITEM >&2; [ $HERO_INDEX != 7 ] || [ -e {fixed} ]"
     done = run(node, "--array", "1-30,40-60:10", script, check=False)
     assert (done.returncode, done.stdout.split()) == (1, [str(n) for n in [*range(1, 31), 40, 50, 60]])
-    assert "1 of 33 jobs failed" in done.stderr and done.stderr.count("note ") == 33
+    assert "1 of 33 jobs failed" in done.stderr and len(re.findall(r"^note \d+$", done.stderr, re.M)) == 33
     context = done.stderr.split()[1]
     assert node.cli("job", "wait", context, check=False).returncode == 1
     fixed.touch()

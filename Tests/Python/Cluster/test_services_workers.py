@@ -108,7 +108,7 @@ def test_a_worker_gets_a_client_certificate_where_the_api_needs_one(sandbox, wor
     wait_for("the node", lambda: "node ready" in node.log)
     payload = f"""
         {BINARY} runner list >with
-        env -u HERO_TLS_CERTIFICATE -u HERO_TLS_KEY {BINARY} runner list; echo $? >without
+        env -u HERO_TLS_CERTIFICATE -u HERO_TLS_KEY {BINARY} runner list || echo $? >without
         exec sleep 600"""
     node.run("service", "create", "w", "-r", "default", "--worker", "--no-wait", "--directory", str(work), payload)
     assert contents(work / "without") != "0"

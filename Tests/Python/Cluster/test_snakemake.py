@@ -62,6 +62,8 @@ class Workflow:
             HOME=str(node.data / "user"),
             HERO_ENDPOINTS=node.address,
             HERO_SECRET=KEY,
+            # The profile's own value applies.
+            HERO_PATIENCE="",
         )
         sandbox.callback(self.signal, signal.SIGKILL)
         sandbox.callback(self.touch, "open")

@@ -215,7 +215,8 @@ def test_output_is_complete_if_the_store_is_slow_and_the_reader_rarely_runs(node
     node.call("register_runner", name="far", queue="far")
     node.call("runner.update", name="far", workers="remote", concurrency=len(ids))
     (home / "worker.json").write_text(json.dumps({"jobs": {"max_output_bytes": 2 << 20}}))
-    command = [BINARY, "worker", "--runner", "far", "--concurrency", str(len(ids)), "--config", "worker.json"]
+    options = ["--concurrency", str(len(ids)), "--config", "worker.json", "--no-confine"]
+    command = [BINARY, "worker", "--runner", "far", *options]
     worker = node.sandbox.spawn("worker", command, HERO_ENDPOINTS=node.address, HERO_SECRET=KEY, TMPDIR=str(home))
     pids, written = home / "pids", home / "written"
     script = f"""echo $$ >>{pids}; flock -s {home}/write true

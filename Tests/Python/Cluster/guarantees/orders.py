@@ -113,7 +113,8 @@ class Drain(Emptying):
     def begin(self):
         self.choose()
         try:
-            self.launch("cluster", "drain", self.target.name, "--wait")
+            # Some cases leave a service that no other node can run.
+            self.launch("cluster", "drain", self.target.name, "--wait", "--no-wait-services")
         finally:
             self.scene.release(self.target)
 
