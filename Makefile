@@ -102,7 +102,7 @@ bench-store: deps  ## Benchmark the stores and other job queues (about 25 minute
 # The scripts differ in their environment, for which SwiftPM would rebuild the node each time.
 bench-all: deps $(if $(BINARY),,release simulator)  ## Run all benchmarks and save results in .build/benchmarks (about 90 minutes)
 	@failed=; export BINARY="$(or $(BINARY),$(BUILD)/release/hero-supervisor)"; \
-	Benchmarks/run --record $(BENCH) calls crash lag profile || failed="$$failed run"; \
+	Benchmarks/run --record $(BENCH) calls scripts crash lag profile || failed="$$failed run"; \
 	Benchmarks/cluster --record $(BENCH) || failed="$$failed cluster"; \
 	Benchmarks/store --record $(BENCH) || failed="$$failed store"; \
 	for name in services alerts records database-outage database-distance scale; do Benchmarks/$$name || failed="$$failed $$name"; done; \

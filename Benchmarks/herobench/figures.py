@@ -39,6 +39,10 @@ class Figures:
         """A round of which only the processor time is known, in any unit."""
         self._times.setdefault(figure, {}).setdefault(who, []).append(value)
 
+    def exclude_from_verdict(self, figure):
+        """For a figure whose target is no ratio."""
+        self._times.pop(figure, None)
+
     def of(self, figure, who, value):
         """One value of all rounds: the name of a field of `Load`."""
         return [getattr(load, value) for load in self._rounds[figure][who]]

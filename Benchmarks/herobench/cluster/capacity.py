@@ -17,7 +17,8 @@ TARGETS = {1: "-", 4: "3.6", 16: "13"}
 def jobs_per_second(node: Node, payload: str, count: int, pause: float = 0.002) -> float:
     """Runs shell jobs on the runner `bench`, timed from their submission until the last one has a result."""
     tag, ended = uuid.uuid4().hex[:8], JobCount(node)
-    jobs = [job(f"{tag}-{number}", "shell", payload) for number in range(count)]
+    # The other contenders use /bin/sh too.
+    jobs = [job(f"{tag}-{number}", "shell", payload) | {"strict": False} for number in range(count)]
     started = time.monotonic()
     node.rpc("jobs.submit", {"jobs": jobs})
     node.rpc("job.result", [jobs[-1]["id"]])

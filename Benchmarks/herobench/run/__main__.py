@@ -4,9 +4,10 @@ import sys
 
 from ..command import Command
 from ..figures import Figures
-from . import calls, crash, lag, profile, self_check
+from . import calls, crash, lag, profile, scripts, self_check
 
 PARTS = {"calls": calls.measure, "crash": crash.measure, "lag": lag.measure, "self-check": self_check.measure}
+PARTS |= {"scripts": scripts.measure}
 PARTS |= {f"profile-{name}": functools.partial(profile.measure, name) for name in ("list", "status", "echo", "process")}
 
 

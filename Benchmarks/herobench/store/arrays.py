@@ -17,7 +17,8 @@ def measure(run: Any, stack: contextlib.ExitStack) -> None:
     node = nodes.start(run.binary, nodes.sqlite(os.path.join(run.home, "arrays.db")), stack)
 
     def array(count: int) -> bytes:
-        return cli.run(run.binary, node, "job", "run", "--runner", "bench", "--array", f"1-{count}", "echo $HERO_INDEX")
+        options = ["--runner", "bench", "--no-strict", "--array", f"1-{count}"]
+        return cli.run(run.binary, node, "job", "run", *options, "echo $HERO_INDEX")
 
     def parallel(count: int) -> bytes:
         environment = {**os.environ, "HOME": run.home, "PARALLEL_SHELL": "/bin/sh"}
