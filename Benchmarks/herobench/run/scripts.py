@@ -24,10 +24,10 @@ def measure(options: argparse.Namespace, figures: Figures) -> None:
             nodes = {build.name: stack.enter_context(Node.standalone(build.binary)) for build in options.builds}
             for figure, script in ({BARE: "echo done"} | SCRIPTS).items():
                 targets = {name: run_target(node, script, figure != BARE) for name, node in nodes.items()}
-                add(options, figures, figure, targets, '"success"', 2000, n)
+                add(options, figures, figure, targets, '"success"', 1000, n)
             body = call("runner.get", ["bench"])
             targets = {name: Target(node.port, body, [node.pid]) for name, node in nodes.items()}
-            add(options, figures, KEYLESS, targets, '"concurrency"', 50_000, n)
+            add(options, figures, KEYLESS, targets, '"concurrency"', 25_000, n)
     for figure in (BARE, *SCRIPTS, KEYLESS):
         figures.show(figure)
     for figure in (name for name in SCRIPTS if name.startswith("strict")):
