@@ -37,9 +37,13 @@ enum IgnoredInput {
     return poll(&pending, 1, 0) == 1 && pending.revents & Int16(POLLIN) != 0
   }
 
-  /// A file that is partly read belongs to an enclosing `while read` loop.
+  /// A file that is partly read belongs to an enclosing `while read` loop, and one that the parent shares to a group or a
+  /// script. That tells nothing under dash, which redirects in the parent even for a single command.
   private static func isUnreadFile(_ paths: [String]) -> Bool {
     guard let input = input(ofType: S_IFREG) else { return false }
+    var dash = stat()
+    let isUnderDash = stat("/bin/dash", &dash) == 0 && isSame("/proc/\(getppid())/exe", dash) == true
+    guard isUnderDash || isSame("/proc/\(getppid())/fd/0", input) == false else { return false }
     return input.st_size > 0 && lseek(STDIN_FILENO, 0, SEEK_CUR) == 0 && !paths.contains { isSame($0, input) == true }
   }
 
