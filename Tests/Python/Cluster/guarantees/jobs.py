@@ -337,7 +337,8 @@ class Rules(Feature):
     def check(self):
         self.call("job.start", job_id=self.id("check"), now=True)
         self.wait("check")
-        assert self.get("check")["allowed_failure"].startswith("exit status 1: line 1: `false | true` failed")
+        cause = "line 1: `false | true` failed with status 1 | 0; if that is expected, add `|| true`"
+        assert self.get("check")["allowed_failure"] == f"exit status 1: {cause}"
         self.call("job.stop", job_id=self.id("work"))
         self.wait("last")
         assert self.get("last")["result"] == {"success": "stopped\n"}
