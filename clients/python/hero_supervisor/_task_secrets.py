@@ -10,14 +10,18 @@ import contextlib
 import logging
 import sys
 import traceback
+import weakref
 from collections.abc import Iterable
 from datetime import datetime
 from typing import Any, Optional, cast
 
+from ._masked_values import masked, reveals
 from ._masking import Mask
 
 #: The parts of a Sentry event that hold the application's data. The others are IDs, which must stay valid.
 _EVENT_PARTS = ("exception", "threads", "logentry", "message", "extra", "breadcrumbs", "request", "tags", "user")
+#: The fields of a log record that describe where it was made, or that are masked in their own way.
+_OWN_FIELDS = vars(logging.LogRecord("", 0, "", 0, "", (), None)).keys() - {"exc_text", "stack_info"}
 
 _secrets: set[str] = set()
 #: It covers earlier tasks too, whose threads may still run and use it. So it is replaced, never changed.
@@ -66,18 +70,41 @@ def _stand_in(error: BaseException, seen: set[int]) -> BaseException:
 
 
 def _mask_log_records() -> None:
-    make = logging.getLogRecordFactory()
+    """Every logger and handler passes a record through `filter`. A record factory would run before `extra` is added."""
+    apply_filters = logging.Filterer.filter
+    done: weakref.WeakSet[logging.LogRecord] = weakref.WeakSet()
 
-    def make_masked(*args: Any, **kwargs: Any) -> logging.LogRecord:
-        record = make(*args, **kwargs)
-        with contextlib.suppress(Exception):  # `logging` reports a message that cannot be formatted.
-            if (masked := _mask.text(message := record.getMessage())) != message:
-                record.msg, record.args = masked, ()
-        if record.exc_info and (error := record.exc_info[1]) is not None and (shown := exception(error)) is not error:
-            record.exc_info = type(shown), shown, record.exc_info[2]
-        return record
+    def filter_masked(self: logging.Filterer, record: logging.LogRecord) -> Any:
+        if record not in done:
+            _mask_record(record)
+            done.add(record)
+        verdict: object = apply_filters(self, record)
+        if verdict and self.filters:  # They may have added fields, or since Python 3.12 returned another record.
+            _mask_record(verdict if isinstance(verdict, logging.LogRecord) else record)
+        return verdict
 
-    logging.setLogRecordFactory(make_masked)
+    logging.Filterer.filter = filter_masked  # type: ignore[method-assign]
+
+
+def _mask_record(record: logging.LogRecord) -> None:
+    fields = vars(record)
+    for name in fields.keys() - _OWN_FIELDS:
+        value = fields[name]
+        if (shown_name := masked(_mask, name)) != name:
+            del fields[name]
+        fields[shown_name] = masked(_mask, exception(value) if issubclass(type(value), BaseException) else value)
+    if not isinstance(record.msg, str) and not record.args:
+        record.msg = masked(_mask, record.msg)  # Structured loggers pass a dictionary, and their formatters expect it.
+    else:
+        try:
+            message = record.getMessage()
+        except Exception:  # `logging` reports that, with both parts.
+            record.msg, record.args = masked(_mask, record.msg), masked(_mask, record.args)
+        else:
+            if reveals(_mask, [message, record.msg, record.args]):
+                record.msg, record.args = _mask.text(message), ()
+    if record.exc_info and (error := record.exc_info[1]) is not None and (shown := exception(error)) is not error:
+        record.exc_info = type(shown), shown, record.exc_info[2]
 
 
 def mask_sentry_events() -> None:
@@ -103,4 +130,4 @@ def _masked(value: Any, depth: int) -> Any:
         text = value if isinstance(value, str) else repr(value)
     except Exception:
         return value
-    return value if (masked := _mask.text(text)) == text else masked
+    return value if (shown := _mask.text(text)) == text else shown
