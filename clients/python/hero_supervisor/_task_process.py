@@ -105,7 +105,7 @@ class TaskProcess(asyncio.BufferedProtocol):
     def run(self, request: Mapping[str, Any], output: Optional[Output]) -> asyncio.Future[Outcome]:
         self._output, self._response = output, self._loop.create_future()
         if output:
-            self.shared.admit_alone(output)
+            self.shared.admit(output)
         self._send(request)
         return self._response
 

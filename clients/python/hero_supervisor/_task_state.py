@@ -13,6 +13,7 @@ import time
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from ._task_multiprocessing import retire_fork_server
 from ._task_signals import ignore_stop_signals
 
 
@@ -51,6 +52,7 @@ class ProcessState:
         #: The last task's own changes that were undone.
         self.undone: list[str] = []
         ignore_stop_signals()
+        retire_fork_server()
         asyncio.set_event_loop(loop)
 
     def context(self) -> contextvars.Context:
@@ -87,6 +89,7 @@ class ProcessState:
             os.fchdir(self._directory)
             asyncio.set_event_loop(self._loop)  # `asyncio.run` unsets it.
             ignore_stop_signals()
+            retire_fork_server()
             if not self._keeps_changes:
                 self._restore_settings(decimal_context)
 

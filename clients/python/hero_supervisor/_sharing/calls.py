@@ -53,12 +53,12 @@ class SharedCalls:
     def start(self, request: Mapping[str, Any], variables: Mapping[str, str], output: Output) -> SharedCall:
         number = next(self._numbers)
         call = self._running[number] = SharedCall(self, number, request["identity"]["HERO_JOB_ID"], output)
-        self._mask.patterns |= output.mask.patterns
+        self.admit(output)
         self.send({**request, "call": number, "variables": variables})
         return call
 
-    def admit_alone(self, output: Output) -> None:
-        """Such a call's log receives the process's descriptors, and it may print through an earlier call's thread."""
+    def admit(self, output: Output) -> None:
+        """Masks the secrets of all earlier calls in a log, since their threads and subprocesses may still write."""
         self._mask.patterns |= output.mask.patterns
         output.mask_streams_with(self._mask)
 
