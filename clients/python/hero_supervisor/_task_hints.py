@@ -6,13 +6,13 @@ from __future__ import annotations
 import contextlib
 import functools
 import importlib.util
-import inspect
 import json
 import typing
 from collections.abc import Mapping, Sequence
 from typing import Any, Callable, NamedTuple, Optional
 
 from . import _task_unset
+from ._signatures import signature
 from ._task_equality import difference
 from ._task_loss import loss
 from .task_context import warn_worker
@@ -28,7 +28,7 @@ class Hints:
         if not importlib.util.find_spec("pydantic"):
             raise ImportError("pydantic=True needs pydantic 2; install hero-supervisor[pydantic]")
         self._function, self._name = function, name
-        self._signature = inspect.signature(function)
+        self._signature = signature(function)
         #: The parameters, or "return", whose change has been logged.
         self._warned: set[str] = set()
 

@@ -14,6 +14,7 @@ from collections.abc import Coroutine, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Callable, Generic, Optional, Protocol, TypeVar, Union, overload
 
 from . import _django_db, _task_failures, _task_json, _task_repeats, _task_schedules, _task_sending
+from ._signatures import signature
 from ._sync.client import Client
 from ._task_hints import Hints
 from ._task_json import EXECUTOR as EXECUTOR
@@ -243,7 +244,7 @@ class Task(Generic[P, R, D]):
         functools.update_wrapper(self, function)
         self.app, self.function, self.name = app, function, name
         self._options = {"runner": app.runner, **check_options(options)}
-        self._signature = inspect.signature(function, follow_wrapped=False)
+        self._signature = signature(function, follow_wrapped=False)
         self._hints: Optional[Hints] = None
 
     def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> D:
@@ -358,7 +359,7 @@ class Task(Generic[P, R, D]):
         columns = [list(column) for column in (items, *more)]
         if len({len(column) for column in columns}) > 1:
             raise ValueError(f"the iterables differ in length: {[len(column) for column in columns]}")
-        parameters = inspect.signature(self.function).parameters.values()
+        parameters = signature(self.function).parameters.values()
         required = [p for p in parameters if p.default is p.empty and p.kind <= p.POSITIONAL_OR_KEYWORD]
         return columns[0] if len(required) > 1 and not more else zip(*columns)
 

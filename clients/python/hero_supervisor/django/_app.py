@@ -16,6 +16,7 @@ from django.utils import timezone
 
 from .. import _task_json
 from .._outcome import exit_status
+from .._signatures import signature
 from ..task_context import Retry, current_task
 from ..task_options import check_definition, check_options
 from ..tasks import App, Task
@@ -68,7 +69,7 @@ class DjangoApp(App):
     def check_arguments(self, definition: Any, args: Any, kwargs: Any) -> None:
         context = [None] if definition.takes_context else []
         try:
-            inspect.signature(definition.func, follow_wrapped=False).bind(*context, *args, **kwargs)
+            signature(definition.func, follow_wrapped=False).bind(*context, *args, **kwargs)
         except TypeError as error:
             raise TypeError(f"{definition.module_path}: {error}") from None
 
