@@ -8,6 +8,7 @@ import traceback
 from collections.abc import Collection
 from typing import Any, Callable, Optional
 
+from ._exception_groups import is_group, leaves
 from .errors import HeroError, JobFailed
 from .types import LeasedJob
 
@@ -57,11 +58,7 @@ def usage(outcome: Outcome) -> Outcome:
 def failure(error: BaseException, warn: Callable[[str], object]) -> Outcome:
     """Returns the outcome for an exception, with a reason that still needs `error_text`."""
     outcome: Outcome = {"error": _reason(error)}
-    status: object = None
-    if isinstance(error, JobFailed):
-        status = getattr(error, "exit_status", None)
-    elif isinstance(error, SystemExit):
-        status = exit_status(error)
+    status = next((status for status in map(_status, leaves(error)) if status is not None), None)
     if isinstance(status, int) and 0 <= status <= 255:
         outcome["exit_status"] = int(status)
     elif isinstance(status, int) and -signal.NSIG < status < 0:
@@ -95,7 +92,19 @@ def fallback(outcome: Outcome, rejection: HeroError) -> Optional[Outcome]:
     return None
 
 
+def _status(error: BaseException) -> object:
+    if isinstance(error, JobFailed):
+        return getattr(error, "exit_status", None)
+    return exit_status(error) if isinstance(error, SystemExit) else None
+
+
 def _reason(error: BaseException) -> str:
+    if is_group(error):
+        return f"{_summary(error)}: {'; '.join(dict.fromkeys(map(_summary, leaves(error))))}"
+    return _summary(error)
+
+
+def _summary(error: BaseException) -> str:
     if isinstance(error, JobFailed) and hasattr(error, "reason"):  # A subclass may not call `__init__`.
         return str(error.reason)
     return "".join(traceback.format_exception_only(type(error), error)).strip()

@@ -6,7 +6,6 @@ An outcome has the parameters of `work.finish`.
 from __future__ import annotations
 
 import asyncio
-import builtins
 import contextlib
 import dataclasses
 import inspect
@@ -15,9 +14,10 @@ import os
 import sys
 from collections.abc import Mapping
 from datetime import datetime
-from typing import Any, Optional, cast
+from typing import Any, Optional
 
 from . import _outcome, _second_job, _task_failures, _task_json, _task_logging, _task_secrets, _task_tracing
+from ._exception_groups import members
 from ._execution import _exit_child
 from ._outcome import Outcome
 from ._task_names import qualified_name
@@ -61,9 +61,7 @@ def _drop_tracebacks(error: BaseException) -> None:
         if isinstance(one := pending.pop(), BaseException) and id(one) not in seen:
             seen.add(id(one))
             BaseException.with_traceback(one, None)  # A frozen dataclass would refuse an assignment.
-            pending += [one.__cause__, one.__context__]
-            if isinstance(one, getattr(builtins, "BaseExceptionGroup", ())):
-                pending += cast(Any, one).exceptions
+            pending += [one.__cause__, one.__context__, *members(one)]
 
 
 class Call:
@@ -151,10 +149,13 @@ class Call:
         if self._is_expired or self.context and self.context._has_bad_result:
             return {**outcome, "retry": False}
         classes = self._request["env"].get(RETRY_VARIABLE)
-        if isinstance(error, Retry):
-            advice = {"retry": True} if error.after is None else {"retry_after_seconds": error.after}
+        raised = members(error)
+        if requests := [one for one in raised if isinstance(one, Retry)]:
+            delays = [one.after for one in requests if one.after is not None]
+            advice: Outcome = {"retry_after_seconds": max(delays)} if delays else {"retry": True}
             return {**outcome, "exit_status": RETRY_STATUS, **advice}
-        if classes and set(classes.split(",")).intersection(map(qualified_name, type(error).__mro__)):
+        kinds = (qualified_name(kind) for one in raised for kind in type(one).__mro__)
+        if classes and not set(classes.split(",")).isdisjoint(kinds):
             outcome["exit_status"] = RETRY_STATUS
         # The runner's policy is unknown here. If it retries, a later attempt's outcome replaces this one.
         is_first = self._request["identity"]["HERO_ATTEMPT"] == "1"

@@ -11,7 +11,7 @@ from typing import Any, Callable, Optional
 
 from . import _task_secrets
 from .errors import JobFailed
-from .task_context import WAIT_LOGGER, WARNING_LOGGER, Retry, TaskContext
+from .task_context import WAIT_LOGGER, WARNING_LOGGER, TaskContext, is_retry
 
 LOG_FORMAT = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 INTERRUPTED = "the task timed out or was stopped"
@@ -70,7 +70,7 @@ def log_failure(name: str, context: Optional[TaskContext], error: BaseException,
     trace = error.__traceback__
     while trace and trace.tb_next and trace.tb_frame.f_globals.get("__package__") == __package__:
         trace = trace.tb_next
-    level, verb = (logging.INFO, "asked for a retry") if isinstance(error, Retry) else (logging.ERROR, "failed")
+    level, verb = (logging.INFO, "asked for a retry") if is_retry(error) else (logging.ERROR, "failed")
     extra = {"task_name": name, "job_id": context and context.id, "attempt": context and context.attempt, **fields}
     shown = _task_secrets.exception(error)
     if level == logging.ERROR and (sentry := sys.modules.get("sentry_sdk")):

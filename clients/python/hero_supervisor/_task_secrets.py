@@ -5,7 +5,6 @@ The worker masks the job's own log. These receivers bypass it, and usually send 
 
 from __future__ import annotations
 
-import builtins
 import contextlib
 import logging
 import sys
@@ -15,6 +14,7 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import Any, Optional, cast
 
+from ._exception_groups import is_group
 from ._masked_values import masked, reveals
 from ._masking import Mask
 
@@ -59,7 +59,7 @@ def _stand_in(error: BaseException, seen: set[int]) -> BaseException:
     with contextlib.suppress(Exception):
         text = str(error)
     lines = [text, *map(str, getattr(error, "__notes__", ()))]
-    if isinstance(error, getattr(builtins, "BaseExceptionGroup", ())):
+    if is_group(error):
         members = cast(Any, error).exceptions
         lines += ["".join(traceback.format_exception(type(one), one, one.__traceback__)) for one in members]
     namesake = type(kind.__name__, (Exception,), {"__module__": kind.__module__, "__qualname__": kind.__qualname__})

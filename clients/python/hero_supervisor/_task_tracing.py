@@ -10,7 +10,7 @@ from typing import Any
 
 from . import _task_secrets
 from ._version import __version__
-from .task_context import Retry, TaskContext
+from .task_context import TaskContext, is_retry
 
 #: The job's variables for the W3C headers for which nodes have no field.
 VARIABLES = {"tracestate": "TRACESTATE", "baggage": "BAGGAGE"}
@@ -73,6 +73,6 @@ def _attempt_span(task: TaskContext) -> Iterator[None]:
             yield
         except BaseException as error:  # OpenTelemetry would not record a timeout, which is no `Exception`.
             current.record_exception(_task_secrets.exception(error))
-            if not isinstance(error, Retry):
+            if not is_retry(error):
                 current.set_status(trace.Status(trace.StatusCode.ERROR, type(error).__name__))
             raise

@@ -12,6 +12,7 @@ from datetime import datetime
 from typing import Any, Callable, Optional
 
 from ._durations import Duration, delay
+from ._exception_groups import leaves
 
 #: Runs an awaitable to its end.
 Resolver = Callable[[Awaitable[Any]], Any]
@@ -32,6 +33,11 @@ class Retry(Exception):
     def __init__(self, reason: object = "the task asked for a retry", *, after: Optional[Duration] = None) -> None:
         super().__init__(reason)
         self.after = None if after is None else delay(after)
+
+
+def is_retry(error: BaseException) -> bool:
+    """Whether the exception only requests a retry, and so is not reported as a failure."""
+    return all(isinstance(one, Retry) for one in leaves(error))
 
 
 class TaskInterrupted(BaseException):

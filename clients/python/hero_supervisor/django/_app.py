@@ -17,7 +17,7 @@ from django.utils import timezone
 from .. import _task_json
 from .._outcome import exit_status
 from .._signatures import signature
-from ..task_context import Retry, current_task
+from ..task_context import current_task, is_retry
 from ..task_options import check_definition, check_options
 from ..tasks import App, Task
 from ..types import Job
@@ -125,9 +125,9 @@ class DjangoApp(App):
             value = normalize_json(value)
             _task_json.encode(value, f"the result of {name}")
             context._has_bad_result = False
-        except Retry:
-            raise
         except BaseException as error:
+            if is_retry(error):
+                raise
             if not isinstance(error, SystemExit) or exit_status(error):
                 fail(result, error)
                 signals.task_finished.send_robust(sender, task_result=result)  # One of Django's receivers logs it.
