@@ -11,6 +11,7 @@ import os
 import resource
 import signal
 import sys
+import warnings
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -18,7 +19,7 @@ from . import _django_db, _task_connection, _task_entry, _task_failures, _task_l
 from ._isolation import detached_forks
 from ._outcome import Outcome
 from ._sharing.runner import SharedRunner
-from ._sharing.scope import ScopedExecutor, replace_streams
+from ._sharing.scope import ScopedExecutor, replace_streams, track_executors
 from ._task_call import Call, run_start_hooks
 from ._task_channel import Channel
 from ._task_finality import Finality
@@ -180,6 +181,20 @@ def _new_loop() -> asyncio.AbstractEventLoop:
     return loop
 
 
+def _loop_of_app(first: asyncio.AbstractEventLoop) -> asyncio.AbstractEventLoop:
+    """Returns the loop that the import has set, or one of the kind that its policy creates, such as uvloop's."""
+    # There is no current loop after `asyncio.run`, or with a new policy.
+    with contextlib.suppress(RuntimeError), warnings.catch_warnings():
+        warnings.simplefilter("ignore", DeprecationWarning)
+        if is_usable(loop := asyncio.get_event_loop()):
+            return loop
+    loop = _new_loop()
+    if is_usable(first) and type(first) is type(loop):  # Objects that the import has created may be bound to it.
+        loop.close()
+        asyncio.set_event_loop(loop := first)
+    return loop
+
+
 @contextlib.contextmanager
 def _reporting_failure(channel: Channel, problem: str) -> Iterator[None]:
     """The exit status would not tell the worker the cause, and a thread of the app can prevent the exit."""
@@ -198,7 +213,7 @@ def _serve(settings: Mapping[str, Any], channel: Channel, loop: asyncio.Abstract
         channel.wait()
         return
     with _task_logging.defaults(settings["log_level"], lambda text: channel.send({"warning": text})):
-        loop = loop if is_usable(loop) else _new_loop()
+        loop = _loop_of_app(loop)
         if "stray" in settings:
             # Threads start on demand. With fewer, calls that wait in them would hold up the DNS lookups of all others.
             loop.set_default_executor(ScopedExecutor(settings["async_concurrency"] + 32, "asyncio"))
@@ -215,6 +230,7 @@ def main() -> None:
     if "stray" in settings:
         os.set_inheritable(settings["stray"], False)
         replace_streams()
+        track_executors()
     # One loop serves all tasks, so that they can share connection pools.
     serve = functools.partial(_serve, settings, Channel(settings["channel"]), _new_loop(), os.getcwd())
     with detached_forks():

@@ -31,10 +31,13 @@ _UNSTARTED_GRACE = 1.0
 
 
 def python_command(module: str, function: str, settings: Mapping[str, Any]) -> list[str]:
-    """Returns a command that calls a function of this package in a new interpreter with the same module path."""
+    """Returns a command that calls a function of this package in a new interpreter with the same flags and path."""
     path = [os.path.abspath(entry) for entry in sys.path]
     program = f"import sys; sys.path[:] = {path!a}; from hero_supervisor.{module} import {function}; {function}()"
-    return [sys.executable, "-u", "-c", program, json.dumps(settings)]
+    flags = subprocess._args_from_interpreter_flags()  # type: ignore[attr-defined]
+    # That list, which `multiprocessing` uses too, has only some of these.
+    flags += [f"-X{name}" if value is True else f"-X{name}={value}" for name, value in sys._xoptions.items()]
+    return [sys.executable, *flags, "-u", "-c", program, json.dumps(settings)]
 
 
 class TaskProcess(asyncio.BufferedProtocol):

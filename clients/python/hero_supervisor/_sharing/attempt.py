@@ -47,7 +47,7 @@ class Attempt:
                     outcome = await self._run_on_loop(call)
             if outcome.get("is_interrupted"):
                 # A thread cannot be cancelled, and the next attempt must not start beside it.
-                await asyncio.gather(*map(asyncio.wrap_future, scope.threads.copy()), return_exceptions=True)
+                await asyncio.gather(*map(asyncio.wrap_future, scope.futures.copy()), return_exceptions=True)
             return outcome
         finally:
             self._running.has_ended, scope.call = True, None

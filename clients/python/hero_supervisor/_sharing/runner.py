@@ -55,6 +55,7 @@ class SharedRunner:
         with self._state.shared(variables), _output_to(self._settings["stray"]), self._watchdog.watching():
             self._is_serving = True
             self._loop.add_reader(self._channel.socket, self._receive, variables)
+            self._channel.socket.setblocking(True)  # uvloop has changed that, and a long message would be cut off.
             self._loop.call_soon(self._receive, variables)
             while self._is_serving:
                 # asyncio stores these in the task that raised them, where its call finds them.

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import concurrent.futures
 import contextvars
+import functools
 import io
 import os
 import sys
@@ -30,7 +32,8 @@ class Scope:
         #: `None` once it has ended.
         self.call: Optional[Call] = call
         self.pid = os.getpid()
-        self.threads: set[Future[Any]] = set()
+        #: Its unfinished work in executors.
+        self.futures: set[Future[Any]] = set()
         self._unsent: dict[str, bytes] = {}
         self._writing = threading.RLock()
 
@@ -105,8 +108,22 @@ class ScopedExecutor(ThreadPoolExecutor):
 
     def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
         context = contextvars.copy_context()
-        future = super().submit(lambda: context.run(function, *args, **kwargs))
+        return super().submit(lambda: context.run(function, *args, **kwargs))
+
+
+def track_executors() -> None:
+    """Notes in each call's scope what it submits to any executor, including those of the application."""
+    for kind in ThreadPoolExecutor, concurrent.futures.ProcessPoolExecutor:
+        kind.submit = _tracked(kind.submit)  # type: ignore[method-assign]
+
+
+def _tracked(submit: Callable[..., Future[T]]) -> Callable[..., Future[T]]:
+    @functools.wraps(submit)
+    def submit_in_scope(*args: Any, **kwargs: Any) -> Future[T]:
+        future = submit(*args, **kwargs)
         if scope := _current():
-            scope.threads.add(future)
-            future.add_done_callback(scope.threads.discard)
+            scope.futures.add(future)
+            future.add_done_callback(scope.futures.discard)
         return future
+
+    return submit_in_scope
