@@ -14,6 +14,8 @@ from .task_context import Resolver
 
 #: What libpq reports for a transaction that is open and has not failed.
 _IN_TRANSACTION = 2
+#: The default size of a pool of psycopg.
+_POOL_SIZE = 4
 
 #: The databases whose uncommitted writes have been logged.
 _warned: set[str] = set()
@@ -51,6 +53,20 @@ def close_all() -> bool:
         with contextlib.suppress(Exception):  # The task's outcome stands.
             connection.close()
     return was_open
+
+
+def pool_warnings(calls: int) -> list[str]:
+    """Names each connection pool that is too small for so many calls in one process."""
+    warnings = []
+    for alias, database in sys.modules["django.conf"].settings.DATABASES.items() if is_loaded() else ():
+        if pool := database.get("OPTIONS", {}).get("pool"):
+            given = {} if pool is True else pool
+            if (size := given.get("max_size") or given.get("min_size", _POOL_SIZE)) < calls:
+                warnings.append(
+                    f"the pool of database {alias!r} has only {size} connections for {calls} calls in a process, "
+                    f"so calls can time out; set its max_size to {calls}, or use --async-concurrency {size}"
+                )
+    return warnings
 
 
 def is_loaded() -> bool:

@@ -89,12 +89,13 @@ def import_app(settings: Mapping[str, Any]) -> App:
     return app
 
 
-def _describe(app: App, start_directory: str) -> dict[str, Any]:
+def _describe(app: App, settings: Mapping[str, Any], start_directory: str) -> dict[str, Any]:
     return {
         "runner": app.runner,
         "tasks": sorted(app.tasks),
         "handles_failures": any(handler_name(task._options) for task in app.tasks.values()),
         "connection": _task_connection.describe(app.client_options, start_directory),
+        "warnings": _django_db.pool_warnings(settings.get("async_concurrency") or 1),
     }
 
 
@@ -209,7 +210,7 @@ def _serve(settings: Mapping[str, Any], channel: Channel, loop: asyncio.Abstract
     with _reporting_failure(channel, "cannot import the app"):
         app = import_app(settings)
     if settings.get("only_describe"):
-        channel.send(_describe(app, directory))
+        channel.send(_describe(app, settings, directory))
         channel.wait()
         return
     with _task_logging.defaults(settings["log_level"], lambda text: channel.send({"warning": text})):

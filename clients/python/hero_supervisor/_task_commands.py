@@ -100,6 +100,8 @@ def work(options: Mapping[str, Any]) -> None:
         app = asyncio.run(_task_entry.start_with_fallback(_describe_app, settings))
         client_options = _task_connection.adopt(app["connection"])
         log.info("tasks: %s", ", ".join(app["tasks"]))
+        for warning in app["warnings"]:
+            log.warning("%s", warning)
         arguments = {**client_options, "concurrency": options["concurrency"], "name": options["name"]}
         runners, wait = options["runner"] or app["runner"], options["unknown_task_wait"]
         pool = SharingPool(settings) if options["async_concurrency"] else Pool(settings)
