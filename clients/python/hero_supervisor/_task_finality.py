@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 from typing import Any, Optional
 
 from ._outcome import Outcome, is_retryable
-from .task_options import RETRY_STATUS
+from .task_options import RETRY_STATUS, without_retries
 from .tasks import App
 
 #: For how long no node is queried after a query has failed, so that an outage does not delay every failure.
@@ -23,7 +23,7 @@ class Finality:
     def fields(self, name: str, request: Mapping[str, Any], outcome: Outcome) -> dict[str, Any]:
         """Returns `cause` and `is_final`. It may block on calls to a node."""
         cause = outcome.get("cause") or ("exit" if "exit_status" in outcome else "error")
-        options = self._app.tasks[name]._options if name in self._app.tasks else {}
+        options = without_retries(self._app.tasks[name]._options) if name in self._app.tasks else {}
         limit = request["max_attempts"]
         if cause == "interrupted":
             is_final = limit == 1

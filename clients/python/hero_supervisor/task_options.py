@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta, timezone
 from typing import Any, Callable, Optional, TypedDict, Union
 
-from . import _task_repeats, _task_tracing
+from . import _other_names, _retries, _task_repeats, _task_tracing
 from ._durations import YEAR, Duration, delay, seconds
 from ._task_names import qualified_name
 from .task_context import TaskFailure, current_task
@@ -56,6 +56,7 @@ class TaskOptions(TypedDict, total=False):
     limit: Optional[Mapping[str, Any]]
     unique: Optional[Mapping[str, Any]]
     traceparent: Optional[str]
+    retries: Optional[int]
     max_attempts: Optional[int]
     retry_on: Union[_Condition, Iterable[_Condition], None]
     #: A duration is the first delay.
@@ -156,7 +157,8 @@ def _fields(checks: Mapping[str, _Check], *required: str) -> _Check:
         checked = {}
         for name, item in _dictionary(value).items():
             if name not in checks:
-                close = difflib.get_close_matches(str(name), checks, 1)
+                own = _other_names.OPTIONS.get(name)
+                close = [own] if own in checks else difflib.get_close_matches(str(name), checks, 1)
                 hint = f"did you mean {close[0]!r}?" if close else f"expected one of {', '.join(checks)}"
                 raise TypeError(f"unknown option {name!r}; {hint}")
             try:
@@ -251,6 +253,7 @@ _JOB: dict[str, _Check] = {
     "limit": _fields({"key": _text, "concurrency": _number(1, 10_000), "rate": _rate}, "key"),
     "unique": _fields({"key": _text, "while": _list(_state), "for": delay}, "key"),
     "traceparent": _matching(_TRACEPARENT, "a W3C traceparent"),
+    "retries": lambda value: value,  # It is checked together with `max_attempts`.
     "max_attempts": _number(1, 1000),
     "retry_on": _conditions,
     "backoff": lambda value: _backoff(value) if isinstance(value, Mapping) else {"seconds": delay(value)},
@@ -270,19 +273,50 @@ TIMING: dict[str, _Check] = {
     "warn_after": _whole_seconds(0, YEAR),
 }
 
+
+def _options(checks: Mapping[str, _Check]) -> _Check:
+    check_each = _fields(checks)
+
+    def check(value: Any) -> Any:
+        without_retries(checked := check_each(value))
+        return checked
+
+    return check
+
+
 #: Each returns the options in their normal form, or raises `TypeError` or `ValueError`.
-check_options = _fields(_JOB)
+check_options = _options(_JOB)
 check_timing = _fields(TIMING)
-check_definition = _fields({**_JOB, **TIMING})
+check_definition = _options({**_JOB, **TIMING})
+
+
+def without_retries(options: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Replaces `retries` by the fields that it stands for."""
+    if (retries := options.get("retries")) is None:
+        return options
+    fields = _retries.fields(retries, options.get("max_attempts"), options.get("retry_on"))
+    return {**options, **fields, "retries": None}
+
+
+def merged(*layers: Mapping[str, Any]) -> dict[str, Any]:
+    """Later options override earlier ones. `retries` and `max_attempts` also override each other."""
+    options: dict[str, Any] = {}
+    for layer in layers:
+        for name, other in ("retries", "max_attempts"), ("max_attempts", "retries"):
+            if layer.get(name) is not None:
+                options.pop(other, None)
+        options.update(layer)
+    return options
 
 
 def lacks_retry_on(options: Mapping[str, Any]) -> bool:
+    options = without_retries(options)
     return options.get("retry_on") is None and bool((options.get("max_attempts") or 1) > 1 or options.get("backoff"))
 
 
 def job_fields(options: Mapping[str, Any]) -> dict[str, Any]:
     """Turns checked options into the fields of a job that is submitted now."""
-    fields = {name: value for name, value in options.items() if value is not None}
+    fields = {name: value for name, value in without_retries(options).items() if value is not None}
     for name, offset in _task_repeats.offsets(fields).items():
         fields[name] = datetime.now(timezone.utc) + offset
     classes = [item for item in fields.get("retry_on", ()) if isinstance(item, type)]

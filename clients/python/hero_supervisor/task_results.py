@@ -10,8 +10,9 @@ import time
 from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Generic, Optional, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Generic, Optional, TypeVar, cast
 
+from . import _other_names
 from ._async.calls import AsyncCalls
 from ._async.transport import AsyncTransport
 from ._sync.client import Client
@@ -42,6 +43,11 @@ class TaskResult(Generic[R]):
 
     def __repr__(self) -> str:
         return f"<TaskResult {self.id}>"
+
+    if not TYPE_CHECKING:  # A type checker would accept every name.
+
+        def __getattr__(self, name: str) -> Any:
+            raise _other_names.missing(self, name, _other_names.CALL)
 
     def result(self, timeout: Optional[float] = None, *, allow_partial: bool = False) -> R:
         """Waits for the task and returns its value.
@@ -124,6 +130,11 @@ class TaskGroup(Generic[R]):
 
     def __repr__(self) -> str:
         return f"<TaskGroup {self.context_id} of {len(self)} calls>"
+
+    if not TYPE_CHECKING:  # A type checker would accept every name.
+
+        def __getattr__(self, name: str) -> Any:
+            raise _other_names.missing(self, name, _other_names.RESULT)
 
     def __len__(self) -> int:
         return len(self.calls)

@@ -13,7 +13,7 @@ import uuid
 from collections.abc import Coroutine, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Callable, Generic, Optional, Protocol, TypeVar, Union, overload
 
-from . import _django_db, _task_failures, _task_json, _task_repeats, _task_schedules, _task_sending
+from . import _django_db, _other_names, _task_failures, _task_json, _task_repeats, _task_schedules, _task_sending
 from ._signatures import signature
 from ._sync.client import Client
 from ._task_hints import Hints
@@ -29,6 +29,7 @@ from .task_options import (
     check_options,
     check_timing,
     job_fields,
+    merged,
     named_groups,
 )
 from .task_results import TaskGroup, TaskResult
@@ -253,13 +254,18 @@ class Task(Generic[P, R, D]):
     def __repr__(self) -> str:
         return f"<Task {self.name}>"
 
+    if not TYPE_CHECKING:  # A type checker would accept every name.
+
+        def __getattr__(self, name: str) -> Any:
+            raise _other_names.missing(self, name, _other_names.TASK)
+
     def __reduce__(self) -> str:
         """Lets `multiprocessing` pass the task by name, as it would the function."""
         return self.function.__qualname__
 
     def options(self, **options: Unpack[TaskOptions]) -> Task[P, R, D]:
         """Returns the task with other options: `add.options(priority=10).submit(1, 2)`."""
-        task: Task[P, R, D] = Task(self.app, self.function, self.name, {**self._options, **options})
+        task: Task[P, R, D] = Task(self.app, self.function, self.name, merged(self._options, options))
         task._hints = self._hints
         return task
 

@@ -7,11 +7,12 @@ import os
 import threading
 import uuid
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, fields
+from dataclasses import InitVar, dataclass, field, fields
 from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any, Literal, Optional, TypeVar, Union
 
+from . import _retries
 from ._output import Output
 
 Self = TypeVar("Self", bound="Record")
@@ -150,6 +151,12 @@ class Job(_JobOptions):
     wait_for: Optional[str] = None
     #: The number of jobs in its array, whose IDs are `NAME.NUMBER`. Retention keeps them all while one is unfinished.
     array_size: Optional[int] = _option(single=True)
+    #: Sets `max_attempts` to one more, and `retry_on` to `failed`, `timeout` and `signal` unless that is given.
+    retries: InitVar[Optional[int]] = None
+
+    def __post_init__(self, retries: Optional[int]) -> None:
+        if retries is not None:
+            vars(self).update(_retries.fields(retries, self.max_attempts, self.retry_on))
 
     def to_json(self) -> dict[str, Any]:
         """Returns the ten required fields, plus the optional ones that are set."""

@@ -118,6 +118,13 @@ def download(
     return [directory / entry["path"] for entry in entries]
 
 
+def _job_json(job: Job) -> dict[str, Any]:
+    if not hasattr(job, "to_json"):
+        example = 'Job("default", "echo hello") with a runner and a command, or task.job(…)'
+        raise TypeError(f"expected a Job, got {type(job).__name__}; pass {example}")
+    return job.to_json()
+
+
 class Submissions:
     """Turns jobs into JSON, after uploading their files."""
 
@@ -125,7 +132,7 @@ class Submissions:
         self._limits: Mapping[str, Any] = {}
 
     def encode(self, call: Caller, jobs: Iterable[Job]) -> list[dict[str, Any]]:
-        encoded = [job.to_json() for job in jobs]
+        encoded = list(map(_job_json, jobs))
         senders: dict[str, _Senders] = defaultdict(dict)
         uploads: dict[object, Transfer] = {}
         uses = []

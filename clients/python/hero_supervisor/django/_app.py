@@ -18,7 +18,7 @@ from .. import _task_json
 from .._outcome import exit_status
 from .._signatures import signature
 from ..task_context import current_task, is_retry
-from ..task_options import check_definition, check_options
+from ..task_options import check_definition, check_options, merged
 from ..tasks import App, Task
 from ..types import Job
 from . import _times
@@ -55,7 +55,7 @@ class DjangoApp(App):
         if name not in self._definitions or self._definitions[name].func is not definition.func:
             own = getattr(definition, "options", {})
             _refuse_placement(own)
-            options = {**self._defaults, **own, **self._overrides.get(name, {}), **self.placement(definition)}
+            options = merged(self._defaults, own, self._overrides.get(name, {}), self.placement(definition))
             self._registrations.pop(name, None)  # Django allows only module-level functions, so this is a reload.
             self.task(name=name, pydantic=False, **options)(functools.partial(self._execute, name))
             self._definitions[name] = definition
