@@ -7,6 +7,7 @@ import contextlib
 import inspect
 import os
 import signal
+import sys
 import threading
 import traceback
 from collections.abc import Coroutine, Iterator
@@ -31,12 +32,26 @@ def detached_forks() -> Iterator[None]:
     A child inherits the loop's handlers and wakeup socket. It would ignore the SIGTERM with which `multiprocessing`
     ends it, and pass that signal to the worker instead.
     """
+    _fork_by_default()
     token = object()
     _serving.add(token)
     try:
         yield
     finally:
         _serving.discard(token)
+
+
+def _fork_by_default() -> None:
+    """Keeps the default of Python 3.13, with which a process of `multiprocessing` inherits the application's set-up.
+
+    A fork server would also import the worker's script, and so start another worker. `set_start_method` is not used,
+    because the application's own call of it would then raise.
+    """
+    if sys.version_info >= (3, 14) and sys.platform != "darwin":
+        import multiprocessing
+
+        default: Any = multiprocessing.context._default_context  # type: ignore[attr-defined]
+        default._default_context = multiprocessing.get_context("fork")
 
 
 def _before_fork() -> None:

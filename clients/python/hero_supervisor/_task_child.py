@@ -24,7 +24,6 @@ from ._task_call import Call, run_start_hooks
 from ._task_channel import Channel
 from ._task_finality import Finality
 from ._task_leftovers import Leftovers, is_usable
-from ._task_multiprocessing import fork_by_default
 from ._task_signals import Interruption, ignore_stop_signals
 from ._task_state import ProcessState
 from .task_context import warn_worker
@@ -227,7 +226,6 @@ def main() -> None:
     ignore_stop_signals()
     settings = json.loads(sys.argv.pop())
     _die_with_worker(settings["lifeline"])
-    fork_by_default()
     if "stray" in settings:
         os.set_inheritable(settings["stray"], False)
         replace_streams()

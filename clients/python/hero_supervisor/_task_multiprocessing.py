@@ -1,7 +1,7 @@
 """Gives the processes that a task starts with `multiprocessing` that task's variables.
 
 A fork server keeps the environment in which it has started, and passes it to every process. `multiprocessing` has no
-public way to change its default method or to end that server.
+public way to end it.
 """
 
 from __future__ import annotations
@@ -11,18 +11,6 @@ import copy
 import sys
 import threading
 from typing import Any
-
-
-def fork_by_default() -> None:
-    """Keeps the default of Python 3.13, with which a process inherits the app, its set-up and the masking of its logs.
-
-    After `set_start_method`, the application's own call of it would raise.
-    """
-    if sys.version_info >= (3, 14) and sys.platform != "darwin":
-        import multiprocessing
-
-        default: Any = multiprocessing.context._default_context  # type: ignore[attr-defined]
-        default._default_context = multiprocessing.get_context("fork")
 
 
 def retire_fork_server() -> None:
