@@ -88,7 +88,7 @@ class TaskTests(unittest.TestCase):
         for value in {1}, b"x", float("nan"), [{1: 2}]:
             self.assertRaisesRegex(TypeError, "arguments of double must be JSON", double.submit, value)
         self.assertRaisesRegex(TypeError, "missing a required argument", add.submit, 1)
-        self.assertRaisesRegex(TypeError, "retries", add.options, retries=1)
+        self.assertRaisesRegex(TypeError, "retries", add.options, max_retries=1)
         self.assertRaises(ValueError, add.map, [1], [1, 2])
         self.assertRaises(NotFound, add.options(runner="none").submit, 1, 2)
         self.assertRaisesRegex(JobFailed, "result of .* must be JSON", execute.submit("returned = {1}").result, 60)
