@@ -150,6 +150,22 @@ class FunctionTests(FunctionCase):
         self.assertEqual(self.worker.wait(60), -signal.SIGTERM)
 
 
+class SecretTests(FunctionCase):
+    settings = {"secrets": {"keys": ["ab" * 32]}}
+
+    def test_the_log_of_the_worker_shows_no_secret(self):
+        self.client.set_secret(self.runner, "db", "hunter2-password")
+        code = """
+            import logging
+            def function(job):
+                logging.getLogger("app").warning("connecting with %s", job.env_vars["P"])
+                raise ValueError(f"refused {job.env_vars['P']}")
+        """
+        self.assert_outcome(self.call(code, secret_env={"P": "db"}), "failed")
+        self.wait_for_log("connecting with ***")
+        self.assertNotIn("hunter2", (self.directory / "log").read_text())
+
+
 class SmallRequestTests(FunctionCase):
     settings = {"api": {"max_request_bytes": 4096}}
 

@@ -15,7 +15,7 @@ import time
 from collections.abc import Awaitable, Mapping, Sequence
 from typing import Any, Callable, Optional, Protocol, TypeVar, Union
 
-from . import _outcome
+from . import _outcome, _task_secrets
 from ._async.calls import AsyncCalls
 from ._async.client import AsyncClient
 from ._cancelling import cancel
@@ -390,6 +390,7 @@ class _Work:
         job = {**item["job"], "attempt": item["attempt"], "_written": self._output}
         job["max_attempts"] = item["max_attempts"]
         if secrets:
+            _task_secrets.admit(secrets.values())
             job["env_vars"] = SecretVariables(job["env_vars"])
             job["env_vars"].add_secrets(secrets)
         self.job = LeasedJob.read({"traceparent": job["env_vars"].get("TRACEPARENT"), **job})
