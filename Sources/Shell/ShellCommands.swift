@@ -21,10 +21,16 @@ package struct ShellCommands {
   package internal(set) var unquotedQuery: Word?
   /// Those with several stages, inner ones first.
   var pipelines: [[Stage]] = []
-  /// The simple commands in each function.
-  var functions: [Word: Range<Int>] = [:]
+  /// The names of its functions.
+  var functions: Set<Word> = []
   /// Where the statements end that only assign by arithmetic, such as `((count++))`.
   var counterEnds: [Int] = []
+  /// The statements `wait` for what an earlier statement of their list has killed.
+  var waitsAfterKill: [Range<Int>] = []
+  /// The commands `source`, `.`, `eval` and `trap`, without the redirections that follow them.
+  var loads: [Range<Int>] = []
+  /// Where the name `BASH_SOURCE` is expanded.
+  var sourceReferences: [Range<Int>] = []
   /// The number of statements at any depth. `a && b` is one.
   var statementCount = 0
   /// Where parsing stopped, if the script has a syntax error or a form that this type does not know.
@@ -39,8 +45,15 @@ package struct ShellCommands {
     var parser = ShellParser(script)
     self = parser.parse()
   }
+
+  /// Whether a word has the form `NAME=value`.
+  package static func isAssignment(_ word: Word) -> Bool {
+    let name = word.prefix(while: \.isNameByte)
+    return !name.isEmpty && word.dropFirst(name.count).first == UInt8(ascii: "=")
+  }
 }
 
 extension UInt8 {
-  var isNameByte: Bool { (0x30...0x39).contains(self) || (0x61...0x7A).contains(self | 0x20) || self == 0x5F }
+  /// Whether it can be part of a variable's name.
+  package var isNameByte: Bool { (0x30...0x39).contains(self) || (0x61...0x7A).contains(self | 0x20) || self == 0x5F }
 }

@@ -155,8 +155,14 @@ extension ShellParser {
       while index < text.count, !has("'") { index += has("\\") ? 2 : 1 }
       return try expect("'")
     }
+    noteSourceReference(at: index + (has("{#") ? 2 : has("{") ? 1 : 0))
     if has("{") { try skipBalanced(from: "{", to: "}", nests: false) } else { _ = take("$") }
     word += text[start..<index]
+  }
+
+  private mutating func noteSourceReference(at offset: Int) {
+    let name = text[offset...].prefix(while: \.isNameByte)
+    if name.elementsEqual("BASH_SOURCE".utf8) { result.sourceReferences.append(name.indices) }
   }
 
   private mutating func substitution() throws(Unparsable) {

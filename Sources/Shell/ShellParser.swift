@@ -38,17 +38,25 @@ struct ShellParser {
     let outer = isCondition
     isCondition = isCondition || decides
     defer { isCondition = outer }
+    var killed: ArraySlice<Word> = []
     while true {
       skipLines()
       if index >= text.count || has(")") || has(";;") || has(";&") || isInBackticks && has("`") { return }
       if Self.closers.contains(where: { hasKeyword($0) }) { return }
-      try statement()
+      let (start, first, isKill, isWait) = (index, result.all.count, hasKeyword("kill"), hasKeyword("wait"))
+      let isAlone = try statement()
+      let arguments = first < result.all.count ? result.all[first].dropFirst() : []
+      if isKill, !arguments.contains(Word("-0".utf8)) { killed += arguments }
+      if isWait, isAlone, !isCondition, let process = arguments.first, killed.contains(process) {
+        result.waitsAfterKill.append(start..<tokenEnd)
+      }
       skipBlanks()
-      if has(";"), !has(";;"), !has(";&") { index += 1 } else { _ = take("&") }
+      if has(";"), !has(";;"), !has(";&") { index += 1 } else if take("&") { killed = [] }
     }
   }
 
-  private mutating func statement() throws(Unparsable) {
+  /// Returns whether it is one command, whose status is not inverted.
+  private mutating func statement() throws(Unparsable) -> Bool {
     result.statementCount += 1
     var isAlone = try pipeline()
     while true {
@@ -59,6 +67,7 @@ struct ShellParser {
       isAlone = false
     }
     if isAlone, wasCounter, !isCondition { result.counterEnds.append(tokenEnd) }
+    return isAlone
   }
 
   /// Returns whether it is one command, whose status is not inverted.
@@ -124,10 +133,18 @@ struct ShellParser {
     var words: [Word] = []
     // Also after an error, for the warnings about the beginning of a long script.
     defer { if !words.isEmpty { result.all.append(words) } }
+    let start = index
+    // The words before the first redirection, and whether any follow it.
+    var (leadingCount, leadingEnd, hasLaterWords) = (0, index, false)
     while true {
       skipBlanks()
       if try redirection(&words) { continue }
       guard let next = try word() else { break }
+      if words.count == leadingCount {
+        (leadingCount, leadingEnd) = (leadingCount + 1, index)
+      } else {
+        hasLaterWords = true
+      }
       words.append(next)
       if has("&"), !has("&&") { noteQuery(in: next) }
     }
@@ -136,8 +153,19 @@ struct ShellParser {
       return false
     }
     if words.isEmpty { throw Unparsable() }
+    if !hasLaterWords, Self.loadsCode(words[..<leadingCount]) { result.loads.append(start..<leadingEnd) }
     wasCounter = words[0].elementsEqual("let".utf8) && Self.assigns(words[words.count - 1][...])
     return true
+  }
+
+  private static func loadsCode(_ words: ArraySlice<Word>) -> Bool {
+    guard words.count > 1, words[0].count <= 6, words[1].first != UInt8(ascii: "-") else { return false }
+    switch String(decoding: words[0], as: UTF8.self) {
+    case "source", ".", "eval": return true
+    // These three depend on the function that they are set in.
+    case "trap": return words.count > 2 && !["ERR", "DEBUG", "RETURN"].contains { words.contains(Word($0.utf8)) }
+    default: return false
+    }
   }
 
   private mutating func noteQuery(in word: Word) {
@@ -156,9 +184,8 @@ struct ShellParser {
       if !take(")") { index = start }
     }
     skipLines()
-    let first = result.all.count
     _ = try command()
-    result.functions[name] = first..<result.all.count
+    result.functions.insert(name)
     // The last statement gives the function its status, which a caller may test.
     if let end = result.counterEnds.last, end > start, text[end..<tokenEnd].allSatisfy(" \t\n;})".utf8.contains) {
       result.counterEnds.removeLast()

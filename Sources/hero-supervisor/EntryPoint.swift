@@ -1,6 +1,8 @@
 import ArgumentParser
 import Commands
 import Glibc
+import NodeSettings
+import Shell
 import Supervisor
 import Terminal
 
@@ -16,6 +18,10 @@ enum EntryPoint {
       // A node starts this same binary as its guard (`GuardProcess`). Check for that before anything else is
       // initialized, so that the guard uses little memory.
       if arguments.count == 2, arguments[0] == GuardProcess.argument { return GuardProcess.run(instance: arguments[1]) }
+      if arguments.count == 2, arguments[0] == LoadedCode.argument {
+        let code = try FileBytes.readAll(STDIN_FILENO, named: "standard input")
+        return StandardStreams.out(LoadedCode.guarded(code, copy: Int(arguments[1])))
+      }
       try ProgramArguments.checkEnvironment()
       var command = try await HeroSupervisor.command(from: arguments)
       if var asynchronous = command as? any AsyncParsableCommand {

@@ -1,5 +1,6 @@
 import ExactText
 import JSONRPC
+import Shell
 
 /// Finds `$NAME` and `${NAME}` in the fields of jobs that no shell expands.
 struct LiteralVariables {
@@ -63,7 +64,7 @@ struct LiteralVariables {
       rest = rest[(sign + 1)...]
       let hasBrace = rest.first == UInt8(ascii: "{")
       if hasBrace { rest.removeFirst() }
-      let name = Array(rest.prefix(65).prefix(while: Self.isNameByte))
+      let name = Array(rest.prefix(65).prefix(while: \.isNameByte))
       let isSeparate = sign == 0 || " :;,=/@\"".utf8.contains(text[sign - 1])
       let isUsual = isVariable && (hasBrace || isSeparate) && Self.isUpperCaseName(name)
       if isUsual || names.contains(name) || name.starts(with: "HERO_".utf8) {
@@ -76,12 +77,5 @@ struct LiteralVariables {
   private static func isUpperCaseName(_ name: [UInt8]) -> Bool {
     name.count > 1 && (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(name[0])
       && !name.contains { (UInt8(ascii: "a")...UInt8(ascii: "z")).contains($0) }
-  }
-
-  static func isNameByte(_ byte: UInt8) -> Bool {
-    switch Unicode.Scalar(byte) {
-    case "A"..."Z", "a"..."z", "0"..."9", "_": true
-    default: false
-    }
   }
 }

@@ -73,7 +73,7 @@ package enum ScriptWarnings {
   private static func mayStartBackground(_ script: String) -> Bool {
     var (previous, hasQuery) = (0 as UInt8, false)
     for byte in script.utf8.prefix(backgroundSearchBytes) {
-      if previous == UInt8(ascii: "&"), byte == UInt8(ascii: ">") || hasQuery && LiteralVariables.isNameByte(byte) {
+      if previous == UInt8(ascii: "&"), byte == UInt8(ascii: ">") || hasQuery && byte.isNameByte {
         return true
       }
       if byte == UInt8(ascii: "?") { hasQuery = true } else if byte == UInt8(ascii: "\n") { hasQuery = false }

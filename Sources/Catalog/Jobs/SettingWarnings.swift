@@ -159,7 +159,7 @@ package struct SettingWarnings {
       return "the command is only a number or a duration; it may be the value of a missing option"
     }
     let words = ShellCommands(script).all.joined()
-    guard !words.isEmpty, words.allSatisfy(Self.isAssignment) else { return nil }
+    guard !words.isEmpty, words.allSatisfy(ShellCommands.isAssignment) else { return nil }
     let remedy = spelling == .flags ? "repeat --env for each variable" : "put variables in env"
     return "the command only assigns a variable, so it does nothing; \(remedy)"
   }
@@ -169,7 +169,7 @@ package struct SettingWarnings {
     guard Self.isShell(job), job["directory"]?.stringValue == nil, let script = job["payload"]?.stringValue,
       let first = ShellCommands(script.shortened(toBytes: 4096)).all.first
     else { return nil }
-    let words = first.drop { Self.isAssignment($0) || $0.elementsEqual("exec".utf8) }
+    let words = first.drop { ShellCommands.isAssignment($0) || $0.elementsEqual("exec".utf8) }
       .prefix(2).map { String(decoding: $0, as: UTF8.self) }
     let interpreters = ["sh", "bash", "python", "python3", "node", "ruby", "perl", "php"]
     guard let program = words.first,
@@ -217,10 +217,5 @@ package struct SettingWarnings {
 
   private static func isShell(_ job: JSONObject) -> Bool {
     (job["executor"]?.stringValue ?? "shell").isExactly("shell")
-  }
-
-  private static func isAssignment(_ word: ShellCommands.Word) -> Bool {
-    let name = word.prefix(while: LiteralVariables.isNameByte)
-    return !name.isEmpty && word.dropFirst(name.count).first == UInt8(ascii: "=")
   }
 }

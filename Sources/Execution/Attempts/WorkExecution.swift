@@ -68,12 +68,15 @@ public actor WorkExecution {
     }
     let workspace = Workspace(in: workspaces, for: executor, groups)
     let making = Task(executorPreference: loop) {
-      let payload = await source.expectedJob().map(executor.script)
-      return await Result.of { () async throws(UVError) in
-        try await workspace.make(expecting: payload, declaredMemory: attempt.resources?.memoryBytes)
+      let script = await source.expectedJob().map { executor.script(of: $0) }
+      let group = await Result.of { () async throws(UVError) in
+        try await workspace.make(expecting: script?.text, declaredMemory: attempt.resources?.memoryBytes)
       }
+      return (group: group, script: script)
     }
-    guard var assignment = await source.fetch() else { return await workspace.remove(try? await making.value.get()) }
+    guard var assignment = await source.fetch() else {
+      return await workspace.remove(try? await making.value.group.get())
+    }
     let tree = assignment.job.codeTree
     trees.retain(tree)
     defer { trees.release(tree) }
@@ -82,7 +85,7 @@ public actor WorkExecution {
     if let tree, await !trees.wait(for: tree, atMost: .seconds(1)) { refusal = AttemptReport(.released) }
     if let refusal {
       await finish(attempt, refusal, to: source)
-      return await workspace.remove(try? await making.value.get())
+      return await workspace.remove(try? await making.value.group.get())
     }
     unlaunched[ObjectIdentifier(attempt)] = (attempt, source)
     let begun = ContinuousClock.now
@@ -90,8 +93,10 @@ public actor WorkExecution {
     var report: AttemptReport
     var files: Result<WorkspaceFiles, InputFailure>?
     do throws(UVError) {
-      group = try await making.value.get()
-      let payloadFile = try await workspace.write(payload: executor.script(of: assignment.job))
+      let made = await making.value
+      group = try made.group.get()
+      let script = executor.script(of: assignment.job, reusing: made.script)
+      let payloadFile = try await workspace.write(payload: script.text)
       if assignment.job.features.contains(.files) {
         files = await stage(assignment, attempt, in: workspace, executor)
       }
@@ -107,7 +112,8 @@ public actor WorkExecution {
         report = .notStarted(
           "cannot provide the inputs: \(error.reason)", error.fault, summary: "cannot provide the inputs")
       } else {
-        let process = try launch(attempt, assignment, by: executor, in: workspace, payloadFile, group, mask, route)
+        let process = try launch(
+          attempt, assignment, by: executor, in: workspace, script, payloadFile, group, mask, route)
         unlaunched[ObjectIdentifier(attempt)] = nil
         source.noteLaunch(after: begun.duration(to: .now))
         await process.countTime(from: begun)
@@ -235,7 +241,8 @@ public actor WorkExecution {
 
   private func launch(
     _ attempt: Attempt, _ assignment: Assignment, by executor: ProcessExecutor, in workspace: Workspace,
-    _ payloadFile: String?, _ group: ControlGroups.Group?, _ mask: OutputMask?, _ route: [VariableName: String]
+    _ script: JobScript, _ payloadFile: String?, _ group: ControlGroups.Group?, _ mask: OutputMask?,
+    _ route: [VariableName: String]
   ) throws(UVError) -> JobProcess {
     let job = assignment.job
     var variables = settings.environment(
@@ -247,7 +254,7 @@ public actor WorkExecution {
     var order = executor.order(
       for: job, payloadFile: payloadFile, environment: variables.map { "\($0.key)=\($0.value)" },
       wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher,
-      groupBoundsProcesses: groups?.boundsProcesses ?? false)
+      groupBoundsProcesses: groups?.boundsProcesses ?? false, prepared: script)
     trees.grant(job.codeTree, to: &order)
     order.leftovers = job.options?.waitFor == .all ? .wait : job.rules.grace ? .grace : .report
     // If this process is paused before the spawn, the job may be running elsewhere by the time it resumes.

@@ -5,6 +5,24 @@ import Shell
 
 // Runs the scripts that have `StepRules.errexit` and no `#!` line.
 
+/// A job's payload, prepared for its executor.
+package struct JobScript: Sendable {
+  let payload: String
+  /// `nil` if the payload runs as it is.
+  let strict: StrictScript?
+
+  /// What the payload's file contains.
+  var text: String { strict?.text ?? payload }
+}
+
+extension LaunchOrder {
+  /// Adds what a strict script needs besides its text.
+  mutating func provide(for script: StrictScript, by launcher: Launcher) {
+    environment += script.variables(program: launcher.nodeProgram.path)
+    if script.loadsCode { sandbox?.mounts += launcher.nodeProgram.filesToMount.map { "r\($0)" } }
+  }
+}
+
 extension Executors {
   /// Whether an executor applies `StepRules.errexit`, which a configured command does not.
   package func hasDefaultShell(_ name: ExecutorName) -> Bool {
@@ -20,14 +38,12 @@ extension ProcessExecutor {
     exit 127
     """
 
-  /// Returns `nil` if the job's payload runs as it is.
-  func strictScript(of job: Job) -> StrictScript? {
-    configuration.honoursShebang && job.rules.errexit && !job.payload.utf8.starts(with: "#!".utf8)
-      ? StrictScript(job.payload) : nil
+  /// - Parameter earlier: returned if it is for the same payload, which saves parsing that again.
+  func script(of job: Job, reusing earlier: JobScript? = nil) -> JobScript {
+    let isStrict = configuration.honoursShebang && job.rules.errexit && !job.payload.utf8.starts(with: "#!".utf8)
+    if let earlier, isStrict == (earlier.strict != nil), earlier.payload.isExactly(job.payload) { return earlier }
+    return JobScript(payload: job.payload, strict: isStrict ? StrictScript(job.payload) : nil)
   }
-
-  /// What the payload's file contains.
-  func script(of job: Job) -> String { strictScript(of: job)?.text ?? job.payload }
 
   /// Returns the command up to the script. Its `echo` replaces escapes as that of /bin/sh does, unless `strict` is stated,
   /// which has always meant the `echo` of bash.
@@ -39,7 +55,8 @@ extension ProcessExecutor {
   /// Makes an order run a command that has no file, such as a check.
   /// - Parameter lenient: the options of /bin/sh, for a command without the strict shell.
   func run(
-    _ command: String, by rules: StepRules, lenient: String, after prefix: String = "", in order: inout LaunchOrder
+    _ command: String, by rules: StepRules, lenient: String, after prefix: String = "", in order: inout LaunchOrder,
+    launcher: Launcher
   ) {
     guard rules.errexit, !command.utf8.starts(with: "#!".utf8) else {
       order.command = ["/bin/sh", lenient, prefix + command]
@@ -51,7 +68,7 @@ extension ProcessExecutor {
     words.insert("--norc", at: words.firstIndex(of: script.options[0]) ?? 1)
     order.command = words + ["-c", script.text]
     order.environment.removeAll(where: StrictScript.isVariable)
-    if let variable = script.variable { order.environment.append(variable) }
+    order.provide(for: script, by: launcher)
   }
 
   /// Whether a job is certain to find this program, which saves it a shell that looks for it. Only the system's own

@@ -102,7 +102,7 @@ public struct ProcessExecutor: Sendable {
   }
 
   /// Program and arguments for one job.
-  /// - Parameter script: `strictScript(of: job)`.
+  /// - Parameter script: `script(of: job).strict`.
   func command(for job: Job, payloadFile: String?, script: StrictScript? = nil) -> [String] {
     if let script { return bash(for: script, job.rules) + [payloadFile ?? ""] + job.attachments.arguments }
     if job.rules.isStrict {
@@ -135,15 +135,15 @@ public struct ProcessExecutor: Sendable {
   ///   - environment: the job's variables, as `NAME=value`.
   ///   - wrapperEnvironment: the wrapper's variables, which must contain nothing that the job chose.
   ///   - groupBoundsProcesses: whether the job's control group limits its number of processes.
+  ///   - prepared: the result of `script(of:)`, if the caller has it.
   package func order(
     for job: Job, payloadFile: String?, environment: [String], wrapperEnvironment: () -> [String],
     by launcher: Launcher,
-    groupBoundsProcesses: Bool = false
+    groupBoundsProcesses: Bool = false, prepared: JobScript? = nil
   ) -> LaunchOrder {
-    let script = strictScript(of: job)
+    let script = script(of: job, reusing: prepared).strict
     var order = LaunchOrder(
       command: command(for: job, payloadFile: payloadFile, script: script), environment: environment)
-    if let variable = script?.variable { order.environment.append(variable) }
     if let account, runsAsOtherUser { order.identity = (account.uid, account.gid) }
     order.forbidsNewPrivileges =
       isSandboxed || confinement != nil || !(configuration.allowsNewPrivileges ?? !runsAsOtherUser)
@@ -156,6 +156,7 @@ public struct ProcessExecutor: Sendable {
     }
     order.sandbox = sandbox?.order(payloadFile: payloadFile)
     order.confinement = confinement?.order(payloadFile: payloadFile)
+    if let script { order.provide(for: script, by: launcher) }
     if !wrapper.isEmpty {
       order.wrapper = wrapper + [launcher.path]
       order.wrapperEnvironment = wrapperEnvironment()

@@ -99,7 +99,7 @@ struct CopyLauncher: Sendable {
     var group: ControlGroups.Group?
     do throws(UVError) {
       group = try await workspace.make(declaredMemory: resources?.memoryBytes)
-      let payloadFile = try await workspace.write(payload: executor.script(of: job))
+      let payloadFile = try await workspace.write(payload: executor.script(of: job).text)
       if let credentials {
         masked.append(credentials.key)
         variables.merge(credentials.variables) { $1 }
@@ -172,7 +172,7 @@ struct CopyLauncher: Sendable {
 
   private func execute(_ check: CopyProgram.Check, _ setup: Setup, as owner: ObjectIdentifier) async -> CopyEnd {
     var order = setup.order
-    setup.executor.run(check.command, by: setup.program.job.rules, lenient: "-c", in: &order)
+    setup.executor.run(check.command, by: setup.program.job.rules, lenient: "-c", in: &order, launcher: launcher)
     var group: ControlGroups.Group?
     var end: CopyEnd
     do throws(UVError) {

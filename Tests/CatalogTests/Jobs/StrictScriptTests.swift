@@ -11,11 +11,20 @@ struct StrictScriptTests {
     #expect(StrictScript(script).text.hasSuffix(script))
   }
 
+  @Test(arguments: [
+    ("A=1\n", ""), ("a | gzip\n", ""), ("a | head\n)", ""), ("echo '$BASH_SOURCE' $BASH_SOURCES\n", ""),
+    ("cd ${BASH_SOURCE%/*} ${x:-$BASH_SOURCE}", "cd ${hero_source_7%/*} ${x:-$hero_source_7}"),
+    ("kill $a; wait $b; kill -0 $c; wait $c; kill $!; d & wait $!", ""), ("A=1\r\n", "A=1\n"),
+  ])
+  func `loaded code is rewritten only where it must be`(code: String, expected: String) {
+    #expect(LoadedCode.guarded(Array(code.utf8), copy: 7) == Array(expected.utf8))
+  }
+
   @Test func `one command gets no trap, and several keep their lines`() {
     #expect(StrictScript("cd /app && ./run").text == "cd /app && ./run")
-    #expect(StrictScript("cd /app && ./run").variable == nil)
+    #expect(StrictScript("cd /app && ./run").variables(program: "p").isEmpty)
     let script = StrictScript("a\nb |\n  head\n((i++))\n")
-    #expect(script.variable != nil)
+    #expect(script.variables(program: "p").count == 1)
     #expect(script.text.split(separator: "\n").suffix(2) == ["  head", "((i++)) || :"])
     #expect(script.text.count { $0 == "\n" } == 4)
   }
@@ -39,6 +48,6 @@ struct StrictScriptTests {
 
   @Test func `the trap of a long script fits in a variable`() {
     let line = "\(String(repeating: "'a' ", count: 100)) | head\n"
-    #expect(StrictScript(String(repeating: line, count: 2000)).variable?.utf8.count ?? .max < 100_000)
+    #expect(StrictScript(String(repeating: line, count: 2000)).variables(program: "p")[0].utf8.count < 100_000)
   }
 }

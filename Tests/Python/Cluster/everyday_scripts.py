@@ -4,6 +4,7 @@ Each runs in an empty directory, with the `PROGRAMS` on its PATH. `$BIG` names a
 is larger than any pipe's buffer, so a reader that leaves early always interrupts its writer.
 """
 
+import base64
 from typing import NamedTuple
 
 PROGRAMS = {
@@ -37,6 +38,8 @@ passed = connection.recv(4) == b"pong" and "--fail" not in sys.argv
 print("passed" if passed else "failed")
 sys.exit(not passed)
 """,
+    # Without -i, the real one passes no input on.
+    "docker": '#!/bin/sh\nif [ "$2" = -i ]; then shift; else exec </dev/null; fi\nshift 2\nexec "$@"\n',
     "broken-dump": "#!/bin/sh\necho 'CREATE TABLE t'\necho 'connection lost' >&2\nexit 3\n",
 }
 
@@ -135,6 +138,22 @@ OTHER_READERS = {
     "cmp of equal data": completes("cat $BIG | cmp - $BIG && echo same", "same\n"),
     "cmp of different data": completes("if sort -r $BIG | cmp -s - $BIG; then echo same; else echo no; fi", "no\n"),
     "dd of one block": completes("cat $BIG | dd bs=4 count=1 status=none", "1\n2\n"),
+    "Python that reads one line": completes("cat $BIG | python3 -c 'print(input())'\necho end", "1\nend\n"),
+    "Perl in if": completes("if cat $BIG | perl -ne 'exit if /7/'; then echo yes; else echo no; fi", "yes\n"),
+    "Python into Perl": completes(
+        "n=$(python3 -c 'for n in range(10**6): print(n)' | perl -ne 'print; last')\necho $n", "0\n"
+    ),
+    "od of two bytes": completes("cat $BIG | od -An -N2 -tx1", " 31 0a\n"),
+    "options in a variable": completes("quiet=-q\ncat $BIG | grep $quiet 1 && echo yes || echo no", "yes\n"),
+    "an awk program in a file": completes("echo '{print; exit}' >p.awk\ncat $BIG | awk -f p.awk", "1\n"),
+    "a broken dump into Python": fails(
+        "broken-dump | python3 -c 'import sys; sys.stdin.read()'\necho no", "broken-dump", "status 3 | 0"
+    ),
+    "a reader that fails early": fails("cat $BIG | perl -ne 'exit 5'\necho no", "perl", "5"),
+    "tee before Perl": completes("cat $BIG | tee copy | perl -ne 'last'\nwc -l <copy", "200000\n"),
+    "docker with -i": completes("cat $BIG | docker exec -i db head -1", "1\n"),
+    "docker without -i": fails("cat $BIG | docker exec db wc -l >rows\necho no", "docker exec db", "left early"),
+    "jobs into grep": completes("sleep 9 &\njobs | grep -q sleep\nkill %1\necho end", "end\n"),
     "yes to a question": completes("touch old\nyes | rm -i old\nls\necho end", "end\n"),
     "yes to an installer": completes("yes '' | sh -c 'read a; read b; echo installed'", "installed\n"),
     "yes to a failing installer": fails("yes | sh -c 'read a; exit 4'\necho no", "exit 4", "line 1"),
@@ -169,10 +188,6 @@ SYNTAX = {
     "source": completes("echo 'NAME=db; greet() { echo hi $NAME; }' >env.sh\nsource env.sh\ngreet", "hi db\n"),
     "an environment file": completes("echo A=1 >.env\nset -a\n. ./.env\nset +a\nprintenv A", "1\n"),
     "source of a missing file": fails("source venv/bin/activate\necho no", "venv/bin/activate", "line 1"),
-    # Only the script itself is rewritten, so this fails, and says what to write.
-    "head in a sourced file": fails(
-        "echo 'cat $BIG | head -1' >lib.sh\n. ./lib.sh\necho no", "line 1 of ./lib.sh", "set +o pipefail", stdout="1\n"
-    ),
     "a here-document": completes("n=2\ncat <<END\n$n | head -1\nit's $(echo ok)\nEND", "2 | head -1\nit's ok\n"),
     "a quoted here-document": completes("cat >s <<'END'\nyes | head -$n (\nEND\ncat s", "yes | head -$n (\n"),
     "an indented here-document": completes("if true; then\n\tcat <<-END | tr a b\n\ta\n\tEND\nfi", "b\n"),
@@ -215,6 +230,94 @@ SYNTAX = {
     "CRLF": completes("if true; then\r\n  cat $BIG | head -1\r\nfi\r\n", "1\n"),
 }
 
+
+def sourcing(library, text):
+    """A script that writes lib.sh on its first line, so that the node does not see the library's code."""
+    return f"base64 -d <<<{base64.b64encode(library.encode()).decode()} >lib.sh\n{text}"
+
+
+HAS = 'has() { cat $BIG | grep -qx "$1"; }\n'
+LOADED = {
+    "grep -q in a sourced function": completes(
+        sourcing(HAS, ". lib.sh; if has 1; then echo found; else echo missing; fi\nhas x || echo -"), "found\n-\n"
+    ),
+    "grep -q in a sourced file": completes(
+        sourcing("if cat $BIG | grep -q 1; then echo yes; else echo no; fi\n", "source ./lib.sh"), "yes\n"
+    ),
+    "head in a sourced file": completes(sourcing("cat $BIG | head -1\n", ". ./lib.sh\necho end"), "1\nend\n"),
+    "a broken dump in a sourced function": fails(
+        sourcing(HAS + "backup() { broken-dump | gzip >db.gz; }\n", ". ./lib.sh\nbackup\necho no"),
+        "line 2 of ./lib.sh",
+        "status 3 | 0",
+    ),
+    "a failure in a plain sourced file": fails(sourcing("\nls absent\n", ". ./lib.sh\necho no"), "line 2 of ./lib.sh"),
+    "a file that sources its neighbour": completes(
+        sourcing(
+            HAS + 'here() { echo "${BASH_SOURCE[0]}"; }\n',
+            'mkdir d; mv lib.sh d; printf %s \'. "$(dirname "$BASH_SOURCE")/lib.sh"\' >d/all.sh\n'
+            ". d/all.sh\nhas 1 && here",
+        ),
+        "d/lib.sh\n",
+    ),
+    "a file that tests whether it is sourced": completes(
+        sourcing(HAS + '[[ ${BASH_SOURCE[0]} != "$0" ]] || echo main\n', ". ./lib.sh\necho end"), "end\n"
+    ),
+    "a sourced file on the PATH": completes(
+        sourcing(HAS, "mkdir d; mv lib.sh d; PATH=$PWD/d:$PATH\n. lib.sh\nhas 1 && echo yes"), "yes\n"
+    ),
+    "declare, arguments and return": completes(
+        sourcing(
+            HAS + 'declare -A m=([k]="$2")\nreturn 0\necho no\n',
+            'set -- own\n. ./lib.sh a "b c" >/dev/null\necho "${m[k]}" $1',
+        ),
+        "b c own\n",
+    ),
+    "the status of source": completes(sourcing(HAS + "return 4\n", ". ./lib.sh || echo $?"), "4\n"),
+    "source keeps $!": completes(sourcing(HAS, "sleep 0 &\np=$!\n. ./lib.sh\ntest $p = $!\nwait")),
+    "source of a command's output": completes(sourcing(HAS, "source <(cat lib.sh)\nhas 1 && echo yes"), "yes\n"),
+    "source of plain output": completes("source <(echo A=1)\n. /dev/stdin <<<B=2\necho $A$B", "12\n"),
+    "a counter in a sourced file": completes(sourcing("i=0\n((i++))\n", ". ./lib.sh\necho $i"), "1\n"),
+    "a sourced file with CRLF": completes(sourcing("A=1\r\nB=2\r\n", ". ./lib.sh\necho $A$B"), "12\n"),
+    "a sourced file with a syntax error": fails(sourcing("a | | b\n", ". ./lib.sh\necho no"), "lib.sh", "syntax error"),
+    "source under set -au": completes(
+        sourcing(HAS + "A=1\n", "set -au\n. ./lib.sh\nenv | grep -c '^A=\\|^hero_'"), "1\n"
+    ),
+    "source in an exported function": completes(
+        sourcing("A=1\n", "f() { . ./lib.sh; echo $A; }\nexport -f f\nbash -c f"), "1\n"
+    ),
+    "a virtual environment": completes(
+        "python3 -m venv --without-pip v\nsource v/bin/activate\ncommand -v python | grep -q /v/bin\ndeactivate"
+    ),
+    "grep -q in eval": completes("c='cat $BIG | grep -q 1'\nif eval \"$c\"; then echo yes; else echo no; fi", "yes\n"),
+    "a function from eval": completes(sourcing(HAS, 'eval "$(cat lib.sh)"\nhas 1 && echo yes'), "yes\n"),
+    "a broken dump in eval": fails("eval 'broken-dump | gzip >db.gz'\necho no", "line 1", "status 3 | 0"),
+    "eval in its scope": completes(
+        "f() { eval 'local a=1'; for n in 1 2; do eval break; done; eval set -- \"'x y'\"; echo $a$n$1; }\nf", "11x y\n"
+    ),
+    "grep -q in a trap": completes("trap 'if cat $BIG | grep -q 1; then echo yes; else echo no; fi' EXIT", "yes\n"),
+    "a trap that reads the status": fails("trap 'echo $?' EXIT INT TERM\nexit 7", stdout="7\n"),
+    "a failure in a trap": fails("trap 'rm absent' EXIT\necho work", "in a trap failed", "|| true", stdout="work\n"),
+    "a trap that is removed": completes("trap 'echo no' EXIT\ntrap - EXIT\necho end", "end\n"),
+}
+
+# Sends a signal to the script and its `sleep` as a stop does, once that has begun.
+SIGNAL = "(until p=$(pgrep -xP $$ sleep); do sleep 0.02; done; kill -{} $$ $p) &\n"
+SIGNALS = {
+    "a loop that ends on a signal": completes(
+        "trap 'stop=1' TERM\n" + SIGNAL.format("TERM") + 'until [ "$stop" ]; do sleep 60; done\necho clean', "clean\n"
+    ),
+    "a reload during wait": completes(
+        "trap 'echo reload' HUP\nsleep 60 &\np=$!\n" + SIGNAL.format("HUP") + "wait $p\necho $?", "reload\n129\n"
+    ),
+    "a failure after a signal": fails(
+        "trap : TERM\n" + SIGNAL.format("TERM") + "sleep 60\n(ls absent; echo no)\necho no", "ls absent", "line 4"
+    ),
+    "work that a signal interrupts": fails(
+        "trap : TERM\ndump() { sh -c 'kill -TERM $PPID $$'; }\ndump\necho uploaded", "status 143"
+    ),
+    "a part that something else kills": fails("trap : TERM\nsh -c 'kill $$' &\nwait $!\necho no", "wait", "143"),
+}
+
 SSH = {
     "ssh": completes("ssh -o BatchMode=yes web 'echo up'\necho end", "up\nend\n"),
     "ssh with a remote pipe": completes('ssh web "cat $BIG | head -1"', "1\n"),
@@ -223,6 +326,7 @@ SSH = {
     "ssh does not read the script": completes("ssh web cat\necho end", "end\n"),
     "ssh to each host": completes("for host in a b; do ssh -n $host echo $host; done", "a\nb\n"),
     "tar through ssh": completes("mkdir to\necho a >f\ntar c f | ssh web 'tar x -C to'\ncat to/f", "a\n"),
+    "a dump into ssh -n": fails("cat $BIG | ssh -n web 'cat >copy'\necho no", "ssh -n", "left early"),
     "ssh to a host that is down": fails("ssh down pg_dump | gzip >db.gz\necho no", "ssh down", "line 1"),
 }
 
@@ -244,6 +348,13 @@ BACKGROUND = {
     "a server that is killed": completes("server &\npid=$!\nserver-tests\nkill $pid", "passed\n"),
     "a server that is killed by number": completes("server &\nserver-tests\nkill %1", "passed\n"),
     "a server that is awaited": completes("server &\nserver-tests\nkill $!\nwait\necho end", "passed\nend\n"),
+    "a server that is awaited by id": completes("server &\np=$!\nserver-tests\nkill $p\nwait $p", "passed\n"),
+    "a server that a trap awaits": completes("server &\np=$!\ntrap 'kill $p; wait $p' EXIT\nserver-tests", "passed\n"),
+    "a server that fails as it stops": fails(
+        "sh -c 'trap \"exit 3\" TERM; touch up; while :; do sleep 0.02; done' &\n"
+        "until [ -e up ]; do sleep 0.02; done\nkill $!\nwait $!",
+        "line 4: `wait $!` failed with status 3",
+    ),
     "a server and a trap": completes("server &\ntrap 'kill $(jobs -p)' EXIT\nserver-tests", "passed\n"),
     "a server and failing tests": fails(
         'server &\ntrap "kill $!" EXIT\nserver-tests --fail\necho no', "server-tests", "line 3", stdout="failed\n"
@@ -259,4 +370,4 @@ BACKGROUND = {
     "a pipeline in the background": completes("cat $BIG | head -1 >first &\nwait $!\ncat first", "1\n"),
 }
 
-SCRIPTS = HEAD | GREP | OTHER_READERS | FAILURES | SYNTAX | SSH | INTERPRETERS | BACKGROUND
+SCRIPTS = HEAD | GREP | OTHER_READERS | FAILURES | SYNTAX | LOADED | SIGNALS | SSH | INTERPRETERS | BACKGROUND

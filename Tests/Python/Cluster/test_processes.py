@@ -99,3 +99,11 @@ def test_a_script_gets_its_arguments(node, line):
 def test_runtimes_work(node, executor, payload):
     assert shutil.which("java"), "install default-jre-headless"
     assert node.call("job.run", job=job(payload, "r", payload, executor=executor)) == {"success": "42\n"}
+
+
+def test_a_sourced_file_is_guarded_in_each_isolation(node):
+    script = 'echo "$LIBRARY" >lib.sh; . ./lib.sh; if has; then echo found; else echo missing; fi'
+    variables = {"LIBRARY": "has() { seq 1000000 | grep -q 1; }"}
+    assert node.call("job.run", job=job("sourced", "r", script, env_vars=variables), defaults=True) == {
+        "success": "found\n"
+    }

@@ -2,10 +2,11 @@
 
 import json
 import re
+import shutil
 
 import pytest
 from harness import Cluster
-from live_nodes import ROOT, Sandbox, job
+from live_nodes import BINARY, ROOT, Node, Sandbox, job
 
 
 @pytest.fixture(scope="module")
@@ -200,3 +201,21 @@ def test_schedules_services_and_secrets_have_the_default_runner(node):
     assert [secret["runner"] for secret in node.call("secret.list")] == ["default"]
     node.cli("secret", "delete", "d")
     assert node.call("secret.list") == []
+
+
+def test_a_script_ends_if_its_sourced_pipelines_cannot_be_checked(sandbox):
+    program = shutil.copytree(BINARY.parent, sandbox.path / "bin", ignore=all_but_programs) / BINARY.name
+    node = Node(sandbox, program, "n1", {"runners": [{"name": "default"}]}).start()
+    program.unlink()
+
+    def run(library, before=""):
+        script = f"echo '{library}' >lib.sh; {before} if . ./lib.sh; then echo yes; else echo no; fi"
+        return node.cli("run", script, binary=BINARY, check=False)
+
+    refused = run("seq 1000000 | grep -q 1")
+    assert (refused.returncode, refused.stdout) == (1, "") and "write `set +o pipefail`" in refused.stderr
+    assert run("seq 1000000 | grep -q 1", "set +o pipefail;").stdout == run("false || true").stdout == "yes\n"
+
+
+def all_but_programs(directory, names):
+    return set(names) - {BINARY.name, "hero-launcher"}

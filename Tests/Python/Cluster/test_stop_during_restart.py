@@ -12,7 +12,7 @@ def test_a_forwarded_stop_succeeds(sandbox, store):
     s, pool, stops = Scene(sandbox, store), ThreadPoolExecutor(2), {}
     for name in ("during", "after"):
         signalled = s.gates.path / f"{name}.term"
-        s.begin(name, before=f"set +e; trap 'touch {signalled}' TERM")
+        s.begin(name, before=f"trap 'touch {signalled}' TERM")
         stops[name] = pool.submit(s.other.respond, "job.stop", {"job_id": name})
         wait_for("the signal", signalled.exists)
     pool.shutdown(wait=False)
@@ -30,7 +30,7 @@ def test_a_forwarded_stop_succeeds(sandbox, store):
 def test_a_replacing_trigger_succeeds(sandbox, store):
     s, pool = Scene(sandbox, store), ThreadPoolExecutor(1)
     signalled = s.gates.path / "term"
-    payload = s.payload("swap", before=f"set +e; trap 'touch {signalled}' TERM")
+    payload = s.payload("swap", before=f"trap 'touch {signalled}' TERM")
     s.call("schedule.create", name="swap", cron="@yearly", overlap="replace", job={"runner": "own", "payload": payload})
     first = s.call("schedule.trigger", name="swap")
     s.gates.wait_for_start("swap")
