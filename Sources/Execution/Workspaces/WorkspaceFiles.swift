@@ -103,7 +103,9 @@ struct WorkspaceFiles: Sendable {
       // The job chose the names in the message.
       var text = Array("\(error)".utf8)
       if var mask { text = text.withUnsafeBytes { mask.pass($0) } + mask.finish() }
-      problem = "cannot collect the artifacts: \(String(decoding: text, as: UTF8.self))"
+      // The job may have copied an unreadable input.
+      problem = (["cannot collect the artifacts: \(String(decoding: text, as: UTF8.self))"] + warnings)
+        .joined(separator: "\n")
     }
     switch outcome.result {
     case .error(let text): outcome.result = .error("\(text)\n\(problem)")
