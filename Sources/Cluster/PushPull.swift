@@ -18,7 +18,7 @@ enum PushPullResult: Sendable {
   case done
   /// The address is this node's own.
   case isSelf
-  /// The peer belongs to this cluster, but shares no protocol version with this node.
+  /// The peer belongs to this cluster, but shares no protocol version or default key with this node.
   case incompatible(String)
   case failed(String)
 }
@@ -61,6 +61,11 @@ actor PushPull {
       outdatedPeers.note(refusal, at: address)
       node.logger.debug("push-pull failed", metadata: ["address": "\(address)", "reason": "\(refusal)"])
       if case .protocolVersions = refusal { return .incompatible("\(address): \(refusal)") }
+      if refusal == .notOfThisCluster, node.configuration.hasDefaultKey {
+        return .incompatible(
+          "\(address): \(refusal); if it runs an older release or as another user, stop all nodes and start them "
+            + "with one release and one user, or give them the same cluster.keys")
+      }
       return .failed("\(address): \(refusal)")
     case .success(let link):
       outdatedPeers.note(nil, at: address)

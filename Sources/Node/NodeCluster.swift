@@ -82,8 +82,7 @@ actor NodeCluster {
   private func options(api: String, store: NodeStore) async throws -> ClusterNode.Configuration {
     var cluster = settings.options
     cluster.listen = try settings.listen.socketAddress
-    // Without a key the node listens only on loopback, which is trusted, so it uses a well-known all-zero key.
-    cluster.keys = settings.keys.isEmpty ? [[UInt8](repeating: 0, count: Keyring.keyBytes)] : settings.keys.reveal()
+    cluster.keys = settings.keys.reveal()
     if let files = settings.tls {
       do throws(TLSFileFailure) {
         let loaded = try files.load(for: name.rawValue)
@@ -144,7 +143,6 @@ actor NodeCluster {
       let (keys, warnings) = try ClusterKeys.load(
         settings.keys.references, environment: processEnvironment())
       for warning in warnings { logger.warning("cluster.keys[\(warning.index)]: \(warning.reason)") }
-      guard !keys.isEmpty else { return logger.info("SIGHUP: no cluster keys to reload") }
       try await cluster.use(keys: keys.reveal())
       self.keys = keys
       logger.notice("cluster keys reloaded", metadata: ["keys": "\(keys.reveal().count)"])

@@ -51,12 +51,7 @@ extension NodeConfiguration {
         "executors.\(executor.name) has allow_new_privileges; remove that, or exempt it with \"confine\": false")
     }
     let lack = Confinement.obstacle
-    if !names.isEmpty {
-      if let lack { obstacles.append(lack) }
-      if cluster.isConfigured, cluster.keys.reveal().isEmpty {
-        obstacles.append("a job could join the cluster; set cluster.keys, from `hero-supervisor cluster keygen`")
-      }
-    }
+    if !names.isEmpty, let lack { obstacles.append(lack) }
     let confined = lack == nil ? try resolve(configured, confines: true, hiding: hidden) : nil
     return AutomaticConfinement(of: names, confined: confined, obstacles: obstacles) { [obstacles] in
       if let confined { Self.logConfinement(of: confined, isDefault: true, to: logger) }

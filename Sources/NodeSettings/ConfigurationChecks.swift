@@ -95,25 +95,11 @@ enum ConfigurationChecks {
     }
   }
 
-  /// Requires a cluster key if other machines or isolated jobs can reach the cluster's port. Without a key, anyone who
-  /// reaches that port could become a member.
+  /// Requires a cluster key if other machines can reach the cluster's port. On loopback, the loader has supplied one.
   private static func checkClusterKeys(_ reading: ConfigurationSchema.Reading, _ findings: ConfigurationFindings) {
     let listen = reading.cluster.listen
     guard reading.cluster.isConfigured, reading.clusterKeys.isEmpty else { return }
     guard !findings.problems.contains(where: { $0.path.hasPrefix("cluster") }) else { return }
-    if listen.isLoopback {
-      // A job that is confined, has another user or has a sandbox with a network can reach the loopback port. It could
-      // join the cluster and escape its isolation, because a member can make other nodes run anything.
-      let isolated = (reading.executors.map(\.configuration) + Executors.builtIn).first {
-        $0.user != nil || ($0.sandbox?.hasNetwork ?? $0.confines ?? reading.jobs.confines) == true
-      }
-      guard let isolated else { return }
-      findings.problem(
-        "cluster.keys",
-        "required, or a job of executor \(quoted(isolated.name.rawValue)) could join the cluster and run commands "
-          + "as the node's user; generate one with `hero-supervisor cluster keygen`")
-      return
-    }
     findings.problem(
       "cluster.keys",
       "required because cluster.listen (\(listen)) is reachable from other machines; generate one with "

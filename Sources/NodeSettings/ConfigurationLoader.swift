@@ -89,6 +89,10 @@ package struct ConfigurationLoader {
     let (name, nameProblem) = resolveNodeName(tree["node_name"])
     let resolver = ReferenceResolver(environment: environment, missingSecrets: missingSecrets, findings: findings)
     var reading = ConfigurationSchema.read(tree, node: name ?? .placeholder, directory: directory, findings: findings)
+    if reading.cluster.isConfigured, reading.cluster.listen.isLoopback, reading.clusterKeys.isEmpty {
+      reading.clusterKeys = [UserClusterKey.reference]
+      reading.cluster.options.hasDefaultKey = true
+    }
     ConfigurationChecks.run(reading, of: name ?? .placeholder, findings)
     reading.clusterKeys = resolver.withUserKey(reading.clusterKeys, "cluster.keys")
     if let contents { ConfigurationChecks.checkLiteralKeys(reading, in: contents, findings) }

@@ -80,8 +80,7 @@ package struct ClusterConfiguration: Sendable {
   package func labels(of node: NodeName) -> NodeLabels {
     NodeLabels(labels + ["node=\(node)"] + (options.zone.isEmpty ? [] : ["zone=\(options.zone)"]))
   }
-  /// The keys that protect the traffic between members. They may be empty only if `listen` is a loopback address, or if
-  /// the node runs standalone.
+  /// The keys that protect the traffic between members. They are empty only if the node runs standalone.
   package var keys = ClusterKeys.empty
   /// If set, peer links authenticate with certificates.
   package var tls: ClusterTLSFiles?

@@ -1,14 +1,15 @@
 import Glibc
 
-/// The cluster key that one user's nodes on this machine share, written `"user"` in `cluster.keys`. It keeps other users
-/// and confined jobs out of a cluster on loopback, without any set-up.
+/// The cluster key that one user's nodes on this machine share, written `"user"` in `cluster.keys`. It is the default on
+/// loopback, and keeps other users and confined jobs out without any set-up.
 enum UserClusterKey {
   static let reference = SecretReference("user")
 
   /// Returns the reference to its file, which the first node creates.
   static func file(environment: [String: String]) throws(SecretReference.Failure) -> SecretReference {
     guard let directory = ClientProfiles.directory(environment) else {
-      throw SecretReference.Failure(reason: #""user" needs a home directory; set HOME or XDG_CONFIG_HOME"#)
+      throw SecretReference.Failure(
+        reason: #"the key "user" needs a home directory; set HOME or XDG_CONFIG_HOME, or configure another key"#)
     }
     let path = "\(directory)/cluster.key"
     do throws(FileBytes.Failure) {
@@ -20,7 +21,8 @@ enum UserClusterKey {
       flock(lock, LOCK_EX)
       _ = try SecretFile.loadOrCreate(path, bytes: ClusterKey.digits / 2)
     } catch {
-      throw SecretReference.Failure(reason: "\(error.path): \(error.reason)")
+      throw SecretReference.Failure(
+        reason: "cannot use the key in \(error.path): \(error.reason); configure another key")
     }
     return .file(path)
   }

@@ -9,14 +9,15 @@ struct ClusterConfigurationTests {
   private func load(_ json: String = "{}", environment: [String: String] = [:]) throws -> NodeConfiguration {
     let directory = TemporaryDirectory()
     let file = directory.write(json, to: "c.json")
-    return try ConfigurationLoader(file: file, environment: environment).load().configuration
+    return try ConfigurationLoader(file: file, environment: ["HOME": directory.path].merging(environment) { $1 }).load()
+      .configuration
   }
 
   private func problems(_ json: String, environment: [String: String] = [:]) -> [String] {
     let directory = TemporaryDirectory()
     let file = directory.write(json, to: "c.json")
     do throws(ConfigurationError) {
-      _ = try ConfigurationLoader(file: file, environment: environment).load()
+      _ = try ConfigurationLoader(file: file, environment: ["HOME": directory.path].merging(environment) { $1 }).load()
       return []
     } catch {
       return error.problems.map { $0.description.replacing(file, with: "c.json") }
@@ -59,21 +60,17 @@ struct ClusterConfigurationTests {
       ])
   }
 
-  @Test("needs a key where jobs of others could reach its port, on loopback too")
-  func keysBesideStrangers() {
-    func executor(_ part: String) -> [String] {
-      problems(
-        #"{"cluster": {"listen": "127.0.0.1:0"}, "executors": {"x": {"command": ["/bin/sh"], \#(part)}}}"#)
+  @Test("on loopback, has a private key of its user by default")
+  func defaultKey() throws {
+    let (mine, theirs) = (TemporaryDirectory(), TemporaryDirectory())
+    func keys(_ home: TemporaryDirectory, _ rest: String = "") throws -> [[UInt8]] {
+      try load(#"{"cluster": {"listen": "127.0.0.1:0"\#(rest)}}"#, environment: ["HOME": home.path]).cluster.keys
+        .reveal()
     }
-    for part in [#""user": "nobody""#, #""sandbox": {"network": true}"#, #""confine": true"#] {
-      let found = executor(part)
-      #expect(found.contains { $0.hasPrefix("cluster.keys: required") && $0.contains(#""x""#) }, "\(found)")
-    }
-    let confined = problems(#"{"cluster": {"listen": "127.0.0.1:0"}, "jobs": {"confine": true}}"#)
-    #expect(confined.contains { $0.hasPrefix("cluster.keys: required") })
-    for part in [#""sandbox": true"#, #""payload": "stdin""#] {
-      #expect(!executor(part).contains { $0.hasPrefix("cluster.keys") })
-    }
+    #expect(try keys(mine).count == 1 && keys(mine) == keys(mine, #", "keys": ["user"]"#))
+    #expect(try keys(mine) != keys(theirs))
+    let homeless = problems(#"{"cluster": {"listen": "127.0.0.1:0"}}"#, environment: ["HOME": ""])
+    #expect(homeless.count == 1 && homeless[0].contains("or configure another key"), "\(homeless)")
   }
 
   @Test("has a zone and a name of a bounded length, since they travel in packets")

@@ -81,7 +81,7 @@ struct ConfigurationLayerTests {
   @Test("take lists from the environment with commas or as JSON")
   func lists() throws {
     for text in ["10.0.0.1:1, 10.0.0.2:2", #"["10.0.0.1:1","10.0.0.2:2"]"#] {
-      let environment = ["HERO_CLUSTER_SEEDS": text, "HERO_CLUSTER_LISTEN": "127.0.0.1:7946"]
+      let environment = ["HERO_CLUSTER_SEEDS": text, "HERO_CLUSTER_KEYS": String(repeating: "ab", count: 32)]
       let cluster = try load(environment: environment).configuration.cluster
       #expect(
         cluster.options.seeds.map { "\($0.host):\($0.port)" } == ["10.0.0.1:1", "10.0.0.2:2"] && cluster.isConfigured)

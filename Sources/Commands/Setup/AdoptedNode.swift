@@ -69,7 +69,8 @@ struct AdoptedNode {
     if !node.auth.hasKeys, let generated = AdminSecretFile.load(from: node.dataDirectory) { admins = [generated] }
     keep(admins.map { $0.reveal() }, as: .adminKeys)
     keep(secretKeys.map(\.hexadecimal), as: .secretKeys)
-    keep(node.cluster.keys.reveal().map(\.hexadecimal), as: .clusterKeys)
+    // The default key also opens the user's other clusters on this machine.
+    if !node.cluster.options.hasDefaultKey { keep(node.cluster.keys.reveal().map(\.hexadecimal), as: .clusterKeys) }
     if case .postgres(let postgres) = node.store { credentials.parts[.postgresURL] = postgres.url }
   }
 

@@ -53,8 +53,7 @@ struct RestartTerms: Sendable {
   }
 
   private static func digests(of keys: [[UInt8]]) -> [String] {
-    // Nodes without a key all use the same one.
-    (keys.isEmpty ? [[]] : keys).map { SHA256.digest(Array("restart in place\n".utf8) + $0).hexadecimal }
+    keys.map { SHA256.digest(Array("restart in place\n".utf8) + $0).hexadecimal }
   }
 
   /// Throws if a program with these terms could not talk to peers that accept `running`.

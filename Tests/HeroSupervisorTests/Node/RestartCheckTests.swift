@@ -54,7 +54,7 @@ import Testing
     let cluster = isMember ? #", "cluster": {"listen": "127.0.0.1:7946"}"# : ""
     let file = directory.write(
       #"{"auth": {"admin_secrets": ["0123456789abcdef0123456789abcdef"]}\#(cluster)}"#, to: "node.json", mode: 0o600)
-    let environment = ["HERO_DATA_DIR": directory.path, "HERO_NODE_NAME": "n1"]
+    let environment = ["HERO_DATA_DIR": directory.path, "HERO_NODE_NAME": "n1", "HOME": directory.path]
     let configuration = try ConfigurationLoader(file: file, environment: environment).load().configuration
     try await withLoop { loop in
       var failure: CommandFailure?

@@ -134,14 +134,18 @@ def test_a_member_without_landlock(sandbox, new_store):
     assert "Linux 5.19" in problem(weak)
 
 
-@pytest.mark.parametrize(
-    "settings, fix",
-    [
-        ({"cluster": {"listen": "127.0.0.1:0"}}, "set cluster.keys"),
-        ({"executors": {"sudo": {"command": ["/bin/sh"], "allow_new_privileges": True}}}, "executors.sudo has"),
-    ],
-)
-def test_settings_that_leave_a_way_round_are_named(sandbox, settings, fix):
+def test_the_default_cluster_key_is_hidden_from_confined_jobs(sandbox):
+    node = Node(sandbox, BINARY, "n1", RUNNERS | {"cluster": {"listen": "127.0.0.1:0"}})
+    node.variables["XDG_CONFIG_HOME"] = str(sandbox.path / "settings")
+    read = ["run", "-r", RUNNERS["runners"][0]["name"], f"cat {sandbox.path}/settings/hero-supervisor/cluster.key"]
+    node.start().cli(*read)
+    node.call("key.create", name="ci", scopes=["user"])
+    assert "Permission denied" in node.cli(*read, check=False).stderr
+
+
+def test_settings_that_leave_a_way_round_are_named(sandbox):
+    settings = {"executors": {"sudo": {"command": ["/bin/sh"], "allow_new_privileges": True}}}
+    fix = "executors.sudo has"
     node = Node(sandbox, BINARY, "n1", RUNNERS | settings).start()
     assert fix in refusal(node)
     reconfigure(node, auth={"admin_secrets": [KEY], "user_secrets": [USER_KEY]})

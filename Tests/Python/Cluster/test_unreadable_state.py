@@ -33,7 +33,7 @@ def test_waiting_messages_survive_damaged_checkpoints(sandbox, receiver, content
 
 
 def test_damaged_addresses_of_peers_are_logged(sandbox):
-    node = Node(sandbox, BINARY, "n1", {"cluster": {"listen": f"127.0.0.1:{sandbox.port()}"}})
+    node = Node(sandbox, BINARY, "n1", {"cluster": {"listen": f"127.0.0.1:{sandbox.port()}", "keys": ["ab" * 32]}})
     for _ in range(2):
         node.start().stop()
     assert "cannot read" not in (sandbox.path / "n1.log").read_text()

@@ -67,7 +67,9 @@ def node_with_webhook(sandbox, binary, store, status):
         # Its job runs until the recording node is killed, and ends immediately on the next one.
         "executors": {"hang": {"command": ["/bin/echo", "recovered"] if status == 200 else ["/bin/sleep", "600"]}},
     }
-    return PartialNode(sandbox, binary, "n1", config), store.get("postgres", {}).get("url"), receiver
+    node = PartialNode(sandbox, binary, "n1", config)
+    node.variables["XDG_CONFIG_HOME"] = str(sandbox.path)
+    return node, store.get("postgres", {}).get("url"), receiver
 
 
 def fill(node):
@@ -113,8 +115,6 @@ def record(binary, fixtures, kind, filling=contextlib.nullcontext):
     with Sandbox() as sandbox:
         node, url, receiver = node_with_webhook(sandbox, binary, sandbox.store(kind), status=503)
         catalog.configure(node)
-        # A node without a cluster key cannot confine its jobs, and would refuse the keys of scope user.
-        node.variables["HERO_JOBS_CONFINE"] = "false"
         # With PostgreSQL, a clean stop leaves the file `instance.stopped`.
         node.start().stop()
         with filling(node.start()):
