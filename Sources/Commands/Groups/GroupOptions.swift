@@ -114,14 +114,11 @@ struct GroupOptions: ParsableArguments {
       try await call.setOptions(fields, resumes: resume)
       if resume { try await call.prepareToResume(choices) }
       if dryRun { return nil }
-      var status: JSON?
-      if let id = runID(fields) { status = await call.node.lookUp("job.status", ["job_id": .string(id)]) }
+      let before = runID(fields) == nil ? EarlierRun.none : await EarlierRun(ofJob: call.run.prefix, on: call.node)
       var group = try await call.start()
       // Resuming has deleted whatever runs again.
-      group.isRepeatedRun = status?["status"]?.stringValue != nil
-      if !resume, let note = status.flatMap({ EarlierRun.note(ofJob: call.run.prefix, status: $0) }) {
-        StandardStreams.error(note)
-      }
+      group.isRepeatedRun = before.mayExist
+      if !resume, let note = before.note { StandardStreams.error(note) }
       return group
     }
     if eachNode { return try await EachNode.group(fields, client) }

@@ -24,7 +24,7 @@ struct JobGroup: Sendable {
   var isByNode = false
   /// The jobs that should be members, and are not.
   var shortfall = Shortfall()
-  /// Whether the node had a template's run before this command.
+  /// Whether the node may have had a template's run before this command.
   var isRepeatedRun = false
 
   static let resumeHint =
@@ -83,7 +83,7 @@ struct JobGroup: Sendable {
     try await shortfall.check { try await submitAndList(client) }
   }
 
-  /// Returns the members that an earlier command has created and that have not ended. Call it before `submit`.
+  /// Returns the unfinished members that an earlier command may have created. Call it before `submit`.
   func earlierMembers() async -> Set<String> {
     if source == .template { return isRepeatedRun ? Set(members.map(\.id)) : [] }
     guard mayExist else { return [] }
@@ -92,7 +92,9 @@ struct JobGroup: Sendable {
       "context_id": .string(run.context), "status": ["created", "queued", "running"], "fields": ["status"],
     ]
     // The submission reports an outage, and a key need not be allowed to list jobs.
-    try? await found.fetch(query, from: node.silent)
+    guard (try? await found.fetch(query, from: node.silent)) != nil, found.missing.isEmpty else {
+      return Set(members.map(\.id))
+    }
     return Set(found.jobs.map { $0[cell: "id"] }).intersection(members.map(\.id))
   }
 

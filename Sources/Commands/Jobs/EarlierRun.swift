@@ -2,17 +2,29 @@ import JSONRPC
 import Terminal
 
 /// A command with the `--id` of work that has ended starts nothing, but looks like a fresh run.
-enum EarlierRun {
-  /// Call it before the submission.
-  static func note(ofJob id: String, on node: NodeConnection) async -> String? {
-    await node.lookUp("job.status", ["job_id": .string(id)]).flatMap { note(ofJob: id, status: $0) }
-  }
+struct EarlierRun {
+  static let none = EarlierRun(mayExist: false)
 
-  /// - Parameter status: the result of `job.status`.
-  static func note(ofJob id: String, status: JSON) -> String? {
-    guard let end = status["completed_at"]?.stringValue else { return nil }
+  /// Whether the job may be an earlier command's, which Ctrl-C must not stop. Only the node's denial rules that out.
+  let mayExist: Bool
+  /// Set if the job has ended.
+  private(set) var note: String?
+
+  private init(mayExist: Bool) { self.mayExist = mayExist }
+
+  /// Call it before the submission, which is what reports an outage.
+  init(ofJob id: String, on node: NodeConnection) async {
+    let status: JSON
+    do throws(CommandFailure) {
+      status = try await node.silent.call("job.status", ["job_id": .string(id)], timeout: .seconds(2))
+    } catch {
+      mayExist = error.code != ErrorCode.notFound
+      return
+    }
+    mayExist = true
+    guard let end = status["completed_at"]?.stringValue else { return }
     let event = status["started_at"]?.stringValue.map { "ran at \($0)" } ?? "ended at \(end)"
-    return "note: job \(id.printable()) already \(event); `job retry \(shellWord(id).printable())` runs it again\n"
+    note = "note: job \(id.printable()) already \(event); `job retry \(shellWord(id).printable())` runs it again\n"
   }
 
   /// Call it before the submission. A context that the user chose may hold other jobs, so it gets no note.

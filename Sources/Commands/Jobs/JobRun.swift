@@ -94,10 +94,9 @@ struct JobRun: AsyncParsableCommand {
     if several.dryRun { return }
     if detach { return try await fields.submit(client) }
     var (job, node) = try await fields.prepare(client)
-    let status: JSON? = fields.id == nil ? .none : await node.lookUp("job.status", ["job_id": .string(job.id)])
-    let earlier = status.flatMap { [id = job.id] in EarlierRun.note(ofJob: id, status: $0) }
-    let foreground = ForegroundJob(
-      node: node, id: job.id, options: options, isNew: status?["status"]?.stringValue == nil)
+    let before = fields.id == nil ? EarlierRun.none : await EarlierRun(ofJob: job.id, on: node)
+    let earlier = before.note
+    let foreground = ForegroundJob(node: node, id: job.id, options: options, isNew: !before.mayExist)
     // If the command is a repeat, its relative times must become those of the existing job.
     if fields.id != nil, !job.offsets.isEmpty { try await job.create(on: node, starts: true) }
     do {
@@ -161,7 +160,7 @@ extension JobFields {
   fileprivate func submit(_ client: ClientOptions) async throws {
     var (job, node) = try await prepare(client)
     let id = job.id
-    let earlier = self.id == nil ? nil : await EarlierRun.note(ofJob: id, on: node)
+    let earlier = self.id == nil ? nil : await EarlierRun(ofJob: id, on: node).note
     try await job.create(on: node, starts: true)
     if let earlier { StandardStreams.error(earlier) }
     client.print(id: .string(id))

@@ -1,8 +1,11 @@
 """What job commands do by default: on Ctrl-C and a hang-up, with ignored input, and after a clean-up."""
 
+import contextlib
+import http.server
 import json
 import signal
 import subprocess
+import threading
 
 import pytest
 from live_nodes import BINARY, ENVIRONMENT, KEY, PATIENCE, Node, Sandbox, wait_for
@@ -41,10 +44,10 @@ def catches(process, number):
     return int(mask, 16) >> (number - 1) & 1
 
 
-def interrupt(node, name, *words, number=signal.SIGINT, jobs=1):
+def interrupt(node, name, *words, number=signal.SIGINT, jobs=1, through=None):
     """Signals a run once it waits for its jobs, and returns their statuses after its exit."""
     command = [*INTERRUPTIBLE, "run", "--id", name, *words]
-    process = node.sandbox.spawn(name, command, HERO_ENDPOINTS=node.address, HERO_SECRET=KEY)
+    process = node.sandbox.spawn(name, command, HERO_ENDPOINTS=through or node.address, HERO_SECRET=KEY)
     wait_for("the jobs", lambda: list(statuses(node, name).values()).count("running") >= jobs)
     wait_for("the handler", lambda: catches(process, signal.SIGINT))
     process.send_signal(number)
@@ -72,6 +75,42 @@ def test_ctrl_c_spares_the_earlier_members_of_an_extended_array(node):
     node.cli("job", "submit", "--id", "grown", "--array", "1-1", WAIT)
     assert interrupt(node, "grown", "--array", "1-2", WAIT, jobs=2) == {"grown.1": "running", "grown.2": "failed"}
     node.cli("job", "stop", "grown")
+
+
+@contextlib.contextmanager
+def without_lookups(node):
+    """Yields the address of a proxy that fails the first lookup of jobs."""
+    failures = [{"code": -32603, "message": "internal error"}]
+
+    class Proxy(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            text = self.rfile.read(int(self.headers["Content-Length"])).decode()
+            call = json.loads(text)
+            if failures and isinstance(call, dict) and call["method"] in ("job.status", "jobs.query"):
+                body = json.dumps({"jsonrpc": "2.0", "id": call["id"], "error": failures.pop()})
+            else:
+                body = node.http("POST", "/", text)[1]
+            head = f"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {len(body.encode())}\r\n\r\n"
+            with contextlib.suppress(ConnectionError):
+                self.wfile.write(f"{head}{body}".encode())
+
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as server:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            yield f"127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+    assert not failures
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_ctrl_c_spares_jobs_whose_origin_is_unknown(node, form):
+    name = f"{form}-unknown"
+    node.cli("job", "submit", "--id", name, *FORMS[form])
+    with without_lookups(node) as proxy:
+        assert "failed" not in interrupt(node, name, *FORMS[form], through=proxy).values()
+    assert "the job continues" in (log := (node.sandbox.path / f"{name}.log").read_text()) or "jobs continue" in log
+    node.cli("job", "stop", name)
 
 
 def start(node, *words, stdin):
