@@ -4,6 +4,8 @@ import Terminal
 
 /// Collects the unreachable members whose data is missing from a cluster-wide response.
 struct MissingMembers {
+  static let oneMissing = "its data is missing", severalMissing = "their data is missing"
+
   private var names: [String] = []
   var isEmpty: Bool { names.isEmpty }
 
@@ -19,7 +21,7 @@ struct MissingMembers {
   /// - Parameters:
   ///   - one: completes "n3 cannot be reached; …".
   ///   - several: completes "n3, n4 cannot be reached; …".
-  func warn(one: String = "its data is missing", several: String = "their data is missing") {
+  func warn(one: String = Self.oneMissing, several: String = Self.severalMissing) {
     if let text = text(one: one, several: several) { StandardStreams.error("warning: \(text)") }
   }
 
@@ -34,12 +36,12 @@ struct MissingMembers {
   }
 
   /// Returns the warning as a line, or `nil` if no member is missing.
-  func text(one: String = "its data is missing", several: String = "their data is missing") -> String? {
+  func text(one: String = Self.oneMissing, several: String = Self.severalMissing) -> String? {
     gaps(one: one, several: several).first.map { "\($0.printable())\n" }
   }
 
   /// Describes what is missing, for a `Shortfall`.
-  func gaps(one: String, several: String) -> [String] {
+  func gaps(one: String = Self.oneMissing, several: String = Self.severalMissing) -> [String] {
     names.isEmpty ? [] : ["\(names.joined(separator: ", ")) cannot be reached; \(names.count == 1 ? one : several)"]
   }
 }

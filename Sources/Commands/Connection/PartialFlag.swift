@@ -9,7 +9,7 @@ struct PartialFlag: ParsableArguments {
 
   /// Call it after the output.
   func check(
-    _ missing: MissingMembers, one: String = "its data is missing", several: String = "their data is missing"
+    _ missing: MissingMembers, one: String = MissingMembers.oneMissing, several: String = MissingMembers.severalMissing
   ) throws(CommandFailure) {
     try Shortfall(missing.gaps(one: one, several: several), isAllowed: allowPartial).check()
   }

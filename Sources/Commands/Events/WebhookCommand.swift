@@ -182,7 +182,7 @@ struct WebhookShow: AsyncParsableCommand {
 
   func run() async throws {
     let answer = try await NodeConnection.open(client).answer(to: "webhook.list", .array([]))
-    let gaps = MissingMembers(answer).gaps(one: "its data is missing", several: "their data is missing")
+    let gaps = MissingMembers(answer).gaps()
     try await Shortfall(gaps, isAllowed: partial.allowPartial).check {
       show(try ListEntry.find("webhook", name, in: answer.result))
     }

@@ -115,6 +115,14 @@ struct JobLogCopy: Sendable {
   /// Prints one of the program's own messages to standard error.
   func notice(_ text: String) { output.notice(text) }
 
+  /// Fails, or warns, if the node has dropped bytes of a job's output.
+  func report(missing: Int64, of job: String, allowsPartial: Bool) throws(CommandFailure) {
+    guard missing > 0 else { return }
+    let failure = CommandFailure.truncated(job, missing: missing)
+    guard allowsPartial else { throw failure }
+    notice(failure.asWarning)
+  }
+
   /// Call it after the last output.
   func finish() { output.noteMixedStreams() }
 

@@ -113,9 +113,6 @@ struct JobLogs: AsyncParsableCommand {
     if last == 0, let run = RunLogs(job: try? await node.details(ofJob: id)) {
       return try await run.print(by: copy, tail: tail, allowsPartial: arrays.allowPartial)
     }
-    guard missing > 0 else { return }
-    let failure = CommandFailure.truncated(id, missing: missing)
-    guard arrays.allowPartial else { throw failure }
-    copy.notice(failure.asWarning)
+    try copy.report(missing: missing, of: id, allowsPartial: arrays.allowPartial)
   }
 }

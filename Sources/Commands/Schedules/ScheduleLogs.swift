@@ -46,10 +46,7 @@ struct ScheduleLogs: AsyncParsableCommand {
     }
     let id = job[cell: "id"]
     let missing = try await copy.run(id, tail: tail).missing
-    guard missing > 0 else { return }
-    let failure = CommandFailure.truncated(id, missing: missing)
-    guard partial.allowPartial else { throw failure }
-    copy.notice(failure.asWarning)
+    try copy.report(missing: missing, of: id, allowsPartial: partial.allowPartial)
   }
 
   /// Finds the latest run that has started, and reports it and any later firing.
