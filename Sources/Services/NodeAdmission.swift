@@ -25,8 +25,9 @@ struct Admissions {
   private let services: [ServiceName: (index: Int, size: ResourceAmounts, count: Int)]
   private var responses: [NodeName: NodeAdmission]
 
-  init(of services: [Service], responses: [NodeName: NodeAdmission]) {
-    let entries = services.enumerated().map { ($1.name, ($0, $1.current.program.resources, $1.count)) }
+  /// - Parameter sizes: what one copy of each service needs.
+  init(of services: [Service], sizes: [ResourceAmounts], responses: [NodeName: NodeAdmission]) {
+    let entries = services.enumerated().map { ($1.name, ($0, sizes[$0], $1.count)) }
     self.services = Dictionary(entries) { $1 }
     self.responses = responses.filter { $0.value.obstacles.count == services.count }
   }

@@ -57,7 +57,9 @@ extension ServiceKeeper {
         (node, try await $0.call(Calls.admitServices, (names, ids)))
       }
     }
-    return Admissions(of: services, responses: Dictionary(responses.compactMap(\.self)) { $1 })
+    // A service whose update has halted starts with its former program.
+    let sizes = services.map { (records?.provenRevision(of: $0) ?? $0.current).program.resources }
+    return Admissions(of: services, sizes: sizes, responses: Dictionary(responses.compactMap(\.self)) { $1 })
   }
 
   func admission(of names: [ServiceName], ids: [Int]) async -> NodeAdmission {

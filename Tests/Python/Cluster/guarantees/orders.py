@@ -113,8 +113,7 @@ class Drain(Emptying):
     def begin(self):
         self.choose()
         try:
-            # Some cases leave a service that no other node can run.
-            self.launch("cluster", "drain", self.target.name, "--wait", "--no-wait-services")
+            self.launch("cluster", "drain", self.target.name, "--wait")
         finally:
             self.scene.release(self.target)
 
