@@ -26,7 +26,7 @@ enum ErrorTrap {
       hero_advice='add `|| true`'
       [[ $hero_status != *'141 '* ]] || hero_advice='write `set +o pipefail` before it, since its reader left early'
       hero_command="line $hero_line: \`${hero_command:0:200}\`"
-      [[ ! ${hero_in_trap-} ]] || hero_command='a command in a trap'
+      [[ ! ${hero_saved+in} ]] || hero_command='a command in a trap'
       printf '%s failed with status %s; if that is expected, %s\n' "$hero_command" "${hero_status// / | }" "$hero_advice" >&2
     fi
     """#

@@ -18,7 +18,7 @@ struct GuardedText {
     for load in commands.loads { insert(LoadedCode.closer, at: load.upperBound) }
     for end in commands.counterEnds { insert(" || :", at: end) }
     for wait in commands.waitsAfterKill { insert(" || (exit $(($?>128\(Self.marker))))", at: wait.upperBound) }
-    for stages in commands.pipelines { wrapWriters(of: stages) }
+    for pipeline in commands.pipelines { wrapWriters(of: pipeline) }
     for load in commands.loads { insert(LoadedCode.opener, at: load.lowerBound) }
     if let sourceVariable { edits += commands.sourceReferences.map { ($0, sourceVariable) } }
   }
@@ -36,8 +36,10 @@ struct GuardedText {
 
   private mutating func insert(_ text: String, at offset: Int) { edits.append((offset..<offset, text)) }
 
-  private mutating func wrapWriters(of stages: [ShellCommands.Stage]) {
-    let reader = stages.indices.dropFirst().last { commands.mayLeaveEarly(stages[$0]) } ?? 0
+  private mutating func wrapWriters(of pipeline: ShellCommands.Pipeline) {
+    let stages = pipeline.stages
+    // In the background, a wrapper would take the `kill %1` that is meant for a server, so a mere doubt gets none.
+    let reader = stages.indices.dropFirst().last { commands.leavesEarly(stages[$0]) ?? !pipeline.isBackground } ?? 0
     let isEndless = stages[..<reader].contains(where: commands.isEndless)
     for (index, stage) in stages.enumerated().dropLast() {
       // In a nested subshell, `jobs` would list nothing.

@@ -29,16 +29,26 @@ package enum LoadedCode {
   /// in it may fail, since the script can have its own trap for `ERR`. If the job cannot run the filter, it ends rather
   /// than take a wrong branch.
   ///
-  /// `hero_trapped` begins the action of each trap. It tells `ErrorTrap` that the script has handled a signal. An
-  /// action can run between `hero_guard` and its command, so it gets its own variables.
+  /// `hero_enter` and `hero_leave` surround the action of each trap, which can run between `hero_guard` and its command.
+  /// They also tell `ErrorTrap` that the script has handled a signal, and whether it is in a trap.
   static func functions(program: String) -> String {
     #"""
-    hero_guard=; declare -A hero_copies=()
-    hero_trapped() { { local hero_status=$? -; set +ax; } 2>/dev/null; hero_signal=1; return $hero_status; }
+    hero_guard= hero_saved=(); declare -A hero_copies=()
+    hero_return() { return $1; }
+    hero_enter() {
+      { local hero_status=$? -; set +ax; } 2>/dev/null
+      hero_signal=1 hero_saved=("${hero_text-}" "${hero_copy-}" "${hero_saved[@]}")
+      return $hero_status
+    }
+    hero_leave() {
+      { local -; set +ax; } 2>/dev/null
+      hero_text=${hero_saved[0]} hero_copy=${hero_saved[1]} hero_saved=("${hero_saved[@]:2}")
+    }
     hero_guard() {
-      { local -; set +ax -f; } 2>/dev/null
-      local IFS=: hero_path=${2-} hero_code= hero_new= hero_fd= hero_dir
+      { local hero_status=$? -; set +ax -f; } 2>/dev/null
       printf -v hero_text '%q ' "$@"
+      [[ $1 != builtin && $1 != command ]] || shift
+      local IFS=: hero_path=${2-} hero_code= hero_new= hero_fd= hero_dir
       [[ ${BASH_SOURCE[1]-} != \#(copies)/* ]] || hero_fd=${BASH_SOURCE[1]##*/}
       case $1 in
         eval) printf -v hero_code '%s ' "${@:2}" ;;
@@ -64,7 +74,7 @@ package enum LoadedCode {
           fi ;;
       esac
       if [[ $1 == trap ]]; then
-        printf -v hero_new 'hero_trapped && :; hero_in_trap=1 hero_text= hero_copy= eval %q' "${hero_new:-$hero_code}"
+        printf -v hero_new 'hero_enter && :; eval %q; hero_leave' "${hero_new:-$hero_code}"
         printf -v hero_text '%q ' trap "$hero_new" "${@:3}"
       elif [[ $1 == eval ]]; then
         [[ ! $hero_new ]] || printf -v hero_text 'eval %q' "$hero_new"
@@ -74,6 +84,7 @@ package enum LoadedCode {
         printf -v hero_text '%q ' . \#(copies)/"$hero_fd" "${@:3}"
         hero_text+="$hero_fd<<<\"\$hero_copy\""
       fi
+      ((hero_status == 0)) || hero_text="hero_return $hero_status && :; $hero_text"
     }
     """#
   }

@@ -17,9 +17,9 @@ extension ShellCommands {
 
   private static func names(_ list: String) -> Set<Word> { Set(list.split(separator: " ").map { Word($0.utf8) }) }
 
-  /// Whether a stage may have done its work before the end of its input.
-  func mayLeaveEarly(_ stage: Stage) -> Bool {
-    guard let program = program(of: stage) else { return true }
+  /// Whether a stage can have done its work before the end of its input; `nil` if that is unknown.
+  func leavesEarly(_ stage: Stage) -> Bool? {
+    guard let program = program(of: stage) else { return nil }
     let arguments = all[stage.commands.upperBound - 1].drop(while: Self.isAssignment).dropFirst()
     func has(_ test: (Word) -> Bool) -> Bool { arguments.contains(where: test) }
     func has(_ word: String) -> Bool { has { $0.elementsEqual(word.utf8) } }
@@ -33,17 +33,22 @@ extension ShellCommands {
     }
     // An expansion can supply an option or a whole script.
     var isOpen: Bool { stage.commands.count > 1 || has { $0.first == UInt8(ascii: "$") } }
+    func verdict(_ isEarly: Bool, isInDoubt: Bool) -> Bool? { isEarly ? true : isInDoubt ? nil : false }
     switch String(decoding: program, as: UTF8.self) {
-    case "grep", "egrep", "fgrep": return isOpen || hasOption("qmlL", or: "quiet", "silent", "max-count", "files-with")
-    case "sed": return isOpen || hasOption("f", or: "file") || has { $0.contains { $0 | 0x20 == UInt8(ascii: "q") } }
+    case "head": return true
+    case "grep", "egrep", "fgrep":
+      return verdict(hasOption("qmlL", or: "quiet", "silent", "max-count", "files-with"), isInDoubt: isOpen)
+    case "sed":
+      return isOpen || hasOption("f", or: "file") || has { $0.contains { $0 | 0x20 == UInt8(ascii: "q") } }
+        ? nil : false
     case "awk":
-      let words = ["exit", "nextfile", "BEGIN"]
-      return isOpen || hasOption("f", or: "file") || has { script in words.contains { script.contains($0.utf8) } }
+      let isUnusual = hasOption("f", or: "file") || has { $0.contains("nextfile".utf8) || $0.contains("BEGIN".utf8) }
+      return verdict(has { $0.contains("exit".utf8) }, isInDoubt: isOpen || isUnusual)
     // In these forms they take no input at all, so a writer that they cut off has lost its data.
-    case "ssh": return arguments.first?.elementsEqual("-n".utf8) != true
+    case "ssh": return arguments.first?.elementsEqual("-n".utf8) == true ? false : nil
     case "docker", "podman", "kubectl":
-      return has("compose") || !has("exec") && !has("run") || hasOption("i", or: "interactive", "stdin")
-    default: return !Self.consumers.contains(program)
+      return (has("exec") || has("run")) && !has("compose") && !hasOption("i", or: "interactive", "stdin") ? false : nil
+    default: return Self.consumers.contains(program) ? false : nil
     }
   }
 

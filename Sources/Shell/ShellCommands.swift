@@ -1,5 +1,5 @@
 /// The structure of a bash script: its simple commands with their quotes removed, and where its pipelines are.
-/// It expands nothing and skips here-documents.
+/// It expands nothing.
 package struct ShellCommands {
   package typealias Word = [UInt8]
 
@@ -14,13 +14,21 @@ package struct ShellCommands {
     var pipesErrors = false
   }
 
+  struct Pipeline {
+    let stages: [Stage]
+    /// Whether it is a whole statement that ends with `&`.
+    var isBackground = false
+
+    var bytes: Range<Int> { stages[0].bytes.lowerBound..<stages[stages.count - 1].bytes.upperBound }
+  }
+
   package internal(set) var all: [[Word]] = []
   /// The first `&>` or `&>>`, which only bash takes as one operator.
   package internal(set) var combinedRedirection: String?
   /// The first word with a URL's query in the middle of which an `&` ends the command.
   package internal(set) var unquotedQuery: Word?
   /// Those with several stages, inner ones first.
-  var pipelines: [[Stage]] = []
+  var pipelines: [Pipeline] = []
   /// The names of its functions.
   var functions: Set<Word> = []
   /// Where the statements end that only assign by arithmetic, such as `((count++))`.

@@ -3,7 +3,7 @@
 extension ShellParser {
   func has(_ token: StaticString) -> Bool {
     let count = token.utf8CodeUnitCount
-    return index + count <= text.count && (0..<count).allSatisfy { text[index + $0] == token.utf8Start[$0] }
+    return index + count <= text.endIndex && (0..<count).allSatisfy { text[index + $0] == token.utf8Start[$0] }
   }
 
   mutating func take(_ token: StaticString) -> Bool {
@@ -32,7 +32,7 @@ extension ShellParser {
   }
 
   private func endsWord(at offset: Int) -> Bool {
-    guard offset < text.count else { return true }
+    guard offset < text.endIndex else { return true }
     switch Unicode.Scalar(text[offset]) {
     case " ", "\t", "\n", ";", "&", "|", "(", ")", "<", ">": return true
     case "`": return isInBackticks
@@ -42,11 +42,11 @@ extension ShellParser {
 
   /// Also skips a comment.
   mutating func skipBlanks() {
-    while index < text.count {
+    while index < text.endIndex {
       switch Unicode.Scalar(text[index]) {
       case " ", "\t": index += 1
       case "\\" where has("\\\n"): index += 2
-      case "#": while index < text.count, !has("\n"), !(isInBackticks && has("`")) { index += 1 }
+      case "#": while index < text.endIndex, !has("\n"), !(isInBackticks && has("`")) { index += 1 }
       default: return
       }
     }
@@ -57,21 +57,36 @@ extension ShellParser {
       skipBlanks()
       guard has("\n") else { return }
       index += 1
-      for (delimiter, stripsTabs) in documents {
-        while index < text.count {
-          let line = text[index...].prefix { $0 != UInt8(ascii: "\n") }
-          index = min(line.endIndex + 1, text.count)
-          if line.drop(while: { stripsTabs && $0 == UInt8(ascii: "\t") }).elementsEqual(delimiter) { break }
-        }
-      }
+      let pending = documents
       documents = []
+      for (delimiter, stripsTabs, expands) in pending {
+        var body = index..<index
+        while index < text.endIndex {
+          let line = text[index...].prefix { $0 != UInt8(ascii: "\n") }
+          index = min(line.endIndex + 1, text.endIndex)
+          if line.drop(while: { stripsTabs && $0 == UInt8(ascii: "\t") }).elementsEqual(delimiter) { break }
+          body = body.lowerBound..<index
+        }
+        if expands { readExpansions(in: body) }
+      }
+    }
+  }
+
+  /// Bash parses these only when it runs the command, so an error in one ends nothing.
+  private mutating func readExpansions(in document: Range<Int>) {
+    let outer = (text, index, tokenEnd, isInBackticks)
+    defer { ((text, index, tokenEnd, isInBackticks), documents) = (outer, []) }
+    (text, index) = (text[..<document.upperBound], document.lowerBound)
+    var ignored = Word()
+    while index < text.endIndex, (try? part(of: &ignored, isQuoted: true)) != nil {
+      ignored.removeAll(keepingCapacity: true)
     }
   }
 
   /// Reads a redirection if one follows, and adds its target to the words.
   mutating func redirection(_ words: inout [Word]) throws(Unparsable) -> Bool {
     let start = index
-    while index < text.count, (0x30...0x39).contains(text[index]) { index += 1 }
+    while index < text.endIndex, (0x30...0x39).contains(text[index]) { index += 1 }
     if index == start, has("&>") {
       result.combinedRedirection = result.combinedRedirection ?? (has("&>>") ? "&>>" : "&>")
       index += 1
@@ -86,8 +101,9 @@ extension ShellParser {
       if take(symbol) { break }
     }
     skipBlanks()
+    let targetStart = index
     guard let target = try word() else { throw Unparsable() }
-    if isDocument { documents.append((target, stripsTabs)) }
+    if isDocument { documents.append((target, stripsTabs, expands: target.count == index - targetStart)) }
     words.append(target)
     return true
   }
@@ -96,7 +112,7 @@ extension ShellParser {
   mutating func word() throws(Unparsable) -> Word? {
     let start = index
     var word = Word()
-    while index < text.count {
+    while index < text.endIndex {
       if take("<(") || take(">(") {
         try substitution()
       } else if has("("), index > start, text[index - 1] == UInt8(ascii: "=") {
@@ -118,7 +134,7 @@ extension ShellParser {
   private mutating func part(of word: inout Word, isQuoted: Bool) throws(Unparsable) {
     let byte = text[index]
     switch Unicode.Scalar(byte) {
-    case "\\" where index + 1 < text.count:
+    case "\\" where index + 1 < text.endIndex:
       let next = text[index + 1]
       if isQuoted, !"$`\"\\\n".utf8.contains(next) { word.append(byte) }
       if next != UInt8(ascii: "\n") { word.append(next) }
@@ -129,7 +145,7 @@ extension ShellParser {
       index = end + 1
     case "\"" where !isQuoted:
       index += 1
-      while index < text.count, !has("\"") { try part(of: &word, isQuoted: true) }
+      while index < text.endIndex, !has("\"") { try part(of: &word, isQuoted: true) }
       try expect("\"")
     case "`":
       if isInBackticks { throw Unparsable() }
@@ -152,7 +168,7 @@ extension ShellParser {
     if try arithmetic() { return }
     if take("(") { return try substitution() }
     if !isQuoted, take("'") {
-      while index < text.count, !has("'") { index += has("\\") ? 2 : 1 }
+      while index < text.endIndex, !has("'") { index += has("\\") ? 2 : 1 }
       return try expect("'")
     }
     noteSourceReference(at: index + (has("{#") ? 2 : has("{") ? 1 : 0))
@@ -178,6 +194,7 @@ extension ShellParser {
     try descend()
     defer { depth -= 1 }
     index += 1
+    arrayCount += 1
     repeat { skipLines() } while try word() != nil
     try expect(")")
   }
@@ -187,11 +204,11 @@ extension ShellParser {
     guard has("((") else { return false }
     // Looking ahead by parentheses alone keeps nested forms from being parsed repeatedly.
     var (end, open) = (index + 2, 1)
-    while end < text.count, open > 0 {
+    while end < text.endIndex, open > 0 {
       open += text[end] == UInt8(ascii: "(") ? 1 : text[end] == UInt8(ascii: ")") ? -1 : 0
       end += 1
     }
-    guard end < text.count, text[end] == UInt8(ascii: ")") else { return false }
+    guard end < text.endIndex, text[end] == UInt8(ascii: ")") else { return false }
     try skipBalanced(from: "(", to: ")")
     return true
   }
@@ -204,7 +221,7 @@ extension ShellParser {
     var (open, ignored) = (1, Word())
     try expect(opener)
     while open > 0 {
-      guard index < text.count else { throw Unparsable() }
+      guard index < text.endIndex else { throw Unparsable() }
       if nests, take(opener) {
         open += 1
       } else if take(closer) {

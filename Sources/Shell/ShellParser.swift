@@ -3,14 +3,17 @@ struct ShellParser {
   typealias Word = ShellCommands.Word
   struct Unparsable: Error {}
 
-  let text: [UInt8]
+  /// The script, or within a here-document, the script up to the end of that.
+  var text: ArraySlice<UInt8>
   var index = 0
   /// The offset after the last token.
   var tokenEnd = 0
   /// The here-documents that begin on the next line.
-  var documents: [(delimiter: Word, stripsTabs: Bool)] = []
+  var documents: [(delimiter: Word, stripsTabs: Bool, expands: Bool)] = []
   var isInBackticks = false
   var depth = 0
+  /// How many words such as `a=(x y)` have been read.
+  var arrayCount = 0
   var result = ShellCommands()
   /// Whether the status of the current statement decides an `if` or a loop.
   private var isCondition = false
@@ -21,14 +24,14 @@ struct ShellParser {
   static let maximumDepth = 100
   private static let closers: [StaticString] = ["then", "elif", "else", "fi", "do", "done", "esac", "}"]
 
-  init(_ text: [UInt8]) { self.text = text }
+  init(_ text: [UInt8]) { self.text = text[...] }
 
   mutating func parse() -> ShellCommands {
     do throws(Unparsable) {
       try list()
-      if index < text.count { throw Unparsable() }
+      if index < text.endIndex { throw Unparsable() }
     } catch {
-      result.errorOffset = min(index, text.count)
+      result.errorOffset = min(index, text.endIndex)
     }
     return result
   }
@@ -38,36 +41,46 @@ struct ShellParser {
     let outer = isCondition
     isCondition = isCondition || decides
     defer { isCondition = outer }
-    var killed: ArraySlice<Word> = []
+    var killed: [Word] = []
     while true {
       skipLines()
-      if index >= text.count || has(")") || has(";;") || has(";&") || isInBackticks && has("`") { return }
+      if index >= text.endIndex || has(")") || has(";;") || has(";&") || isInBackticks && has("`") { return }
       if Self.closers.contains(where: { hasKeyword($0) }) { return }
-      let (start, first, isKill, isWait) = (index, result.all.count, hasKeyword("kill"), hasKeyword("wait"))
-      let isAlone = try statement()
-      let arguments = first < result.all.count ? result.all[first].dropFirst() : []
-      if isKill, !arguments.contains(Word("-0".utf8)) { killed += arguments }
-      if isWait, isAlone, !isCondition, let process = arguments.first, killed.contains(process) {
-        result.waitsAfterKill.append(start..<tokenEnd)
-      }
+      let start = index
+      try statement(killed: &killed)
+      let end = tokenEnd
       skipBlanks()
-      if has(";"), !has(";;"), !has(";&") { index += 1 } else if take("&") { killed = [] }
+      if has(";"), !has(";;"), !has(";&") {
+        index += 1
+      } else if take("&") {
+        killed = []
+        if result.pipelines.last?.bytes == start..<end {
+          result.pipelines[result.pipelines.count - 1].isBackground = true
+        }
+      }
     }
   }
 
-  /// Returns whether it is one command, whose status is not inverted.
-  private mutating func statement() throws(Unparsable) -> Bool {
+  /// - Parameter killed: the arguments of `kill` in this list, since its last background command.
+  private mutating func statement(killed: inout [Word]) throws(Unparsable) {
     result.statementCount += 1
-    var isAlone = try pipeline()
+    var isAlone = true
     while true {
       skipBlanks()
-      guard take("&&") || take("||") else { break }
+      let (start, first, isKill, isWait) = (index, result.all.count, hasKeyword("kill"), hasKeyword("wait"))
+      let isPlain = try pipeline()
+      let arguments = first < result.all.count ? result.all[first].dropFirst() : []
+      if isKill, !arguments.contains(Word("-0".utf8)) { killed += arguments }
+      skipBlanks()
+      guard take("&&") || take("||") else {
+        guard isPlain, !isCondition else { return }
+        if isAlone, wasCounter { result.counterEnds.append(tokenEnd) }
+        if isWait, arguments.first.map(killed.contains) == true { result.waitsAfterKill.append(start..<tokenEnd) }
+        return
+      }
       skipLines()
-      _ = try pipeline()
       isAlone = false
     }
-    if isAlone, wasCounter, !isCondition { result.counterEnds.append(tokenEnd) }
-    return isAlone
   }
 
   /// Returns whether it is one command, whose status is not inverted.
@@ -85,7 +98,7 @@ struct ShellParser {
       stages[stages.count - 1].pipesErrors = take("&")
       skipLines()
     }
-    if stages.count > 1 { result.pipelines.append(stages) }
+    if stages.count > 1 { result.pipelines.append(.init(stages: stages)) }
     return isPlain && stages.count == 1
   }
 
@@ -133,7 +146,7 @@ struct ShellParser {
     var words: [Word] = []
     // Also after an error, for the warnings about the beginning of a long script.
     defer { if !words.isEmpty { result.all.append(words) } }
-    let start = index
+    let (start, earlierArrays) = (index, arrayCount)
     // The words before the first redirection, and whether any follow it.
     var (leadingCount, leadingEnd, hasLaterWords) = (0, index, false)
     while true {
@@ -153,14 +166,20 @@ struct ShellParser {
       return false
     }
     if words.isEmpty { throw Unparsable() }
-    if !hasLaterWords, Self.loadsCode(words[..<leadingCount]) { result.loads.append(start..<leadingEnd) }
+    // `eval a=(x y)` would be a syntax error behind another word.
+    if !hasLaterWords, arrayCount == earlierArrays, Self.loadsCode(words[..<leadingCount]) {
+      result.loads.append(start..<leadingEnd)
+    }
     wasCounter = words[0].elementsEqual("let".utf8) && Self.assigns(words[words.count - 1][...])
     return true
   }
 
   private static func loadsCode(_ words: ArraySlice<Word>) -> Bool {
-    guard words.count > 1, words[0].count <= 6, words[1].first != UInt8(ascii: "-") else { return false }
-    switch String(decoding: words[0], as: UTF8.self) {
+    guard words.count > 1, let name = words.first, name.count <= 7,
+      words[words.startIndex + 1].first != UInt8(ascii: "-")
+    else { return false }
+    switch String(decoding: name, as: UTF8.self) {
+    case "builtin", "command": return words.startIndex == 0 && loadsCode(words.dropFirst())
     case "source", ".", "eval": return true
     // These three depend on the function that they are set in.
     case "trap": return words.count > 2 && !["ERR", "DEBUG", "RETURN"].contains { words.contains(Word($0.utf8)) }
@@ -248,7 +267,7 @@ struct ShellParser {
       skipLines()
       if takeKeyword("]]") { return }
       if try word() != nil { continue }
-      guard index < text.count, "|&()<>;".utf8.contains(text[index]) else { throw Unparsable() }
+      guard index < text.endIndex, "|&()<>;".utf8.contains(text[index]) else { throw Unparsable() }
       index += 1
     }
   }

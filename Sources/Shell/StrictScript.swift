@@ -20,8 +20,8 @@ package struct StrictScript: Sendable {
     let namesFailure = !hasOwnTrap && (commands.statementCount > 1 || !commands.pipelines.isEmpty || loadsCode)
     // With -E, functions inherit the trap. So do subshells, where a script's own trap would run a second time.
     options = [namesFailure ? "-Eeo" : "-eo", "pipefail", "-O", "inherit_errexit"]
-    let spans = commands.pipelines.map { $0[0].bytes.lowerBound..<$0[$0.count - 1].bytes.upperBound }
-    errorTrap = namesFailure ? ErrorTrap.action(quoting: spans + commands.waitsAfterKill, in: source) : nil
+    let spans = commands.pipelines.map(\.bytes) + commands.waitsAfterKill
+    errorTrap = namesFailure ? ErrorTrap.action(quoting: spans, in: source) : nil
     var start = namesFailure ? "trap \"$\(Self.trapVariable)\" ERR; unset \(Self.trapVariable); " : ""
     if loadsCode { start += "eval \"$\(Self.functionsVariable)\"; unset \(Self.functionsVariable); " }
     text = start + String(decoding: GuardedText(source, commands).bytes, as: UTF8.self)

@@ -120,6 +120,12 @@ GREP = {
     "grep -q of Python": completes(
         "if python3 -c 'for n in range(10**6): print(n)' | grep -q 1; then echo yes; else echo no; fi", "yes\n"
     ),
+    "grep -q in a here-document": completes(
+        'cat <<END\nit\'s "$(cat $BIG | grep -q 1 && echo up || echo down)"\nEND', 'it\'s "up"\n'
+    ),
+    "grep -q after stray backticks": completes(
+        "usage() { cat <<END\na`<b>`\nEND\n}\ncat $BIG | grep -q 1 && echo yes || echo no", "yes\n"
+    ),
     "grep -m": completes("cat $BIG | grep -m 2 5", "5\n15\n"),
     "grep --max-count": completes("n=$(cat $BIG | grep --max-count=1 99)\necho $n", "99\n"),
     "grep -l": completes("cat $BIG | grep -l 1", "(standard input)\n"),
@@ -294,6 +300,13 @@ LOADED = {
     "eval in its scope": completes(
         "f() { eval 'local a=1'; for n in 1 2; do eval break; done; eval set -- \"'x y'\"; echo $a$n$1; }\nf", "11x y\n"
     ),
+    "eval of an array": completes("eval a=(x y)\necho ${a[1]}", "y\n"),
+    "eval of getopt": completes('o=$(getopt -o a: -- -a \'x y\')\neval set -- "$o"\necho "$2"', "x y\n"),
+    "eval sees the last status": completes("(exit 3) || eval 'echo $?'", "3\n"),
+    "builtin source": completes(sourcing(HAS, "builtin source ./lib.sh\nhas 1 && echo yes"), "yes\n"),
+    "a reload during source": completes(
+        sourcing(HAS, "trap 'eval : \\| :' HUP\n. <(cat lib.sh; sleep 0.1; kill -HUP $$)\nhas 1 && echo yes"), "yes\n"
+    ),
     "grep -q in a trap": completes("trap 'if cat $BIG | grep -q 1; then echo yes; else echo no; fi' EXIT", "yes\n"),
     "a trap that reads the status": fails("trap 'echo $?' EXIT INT TERM\nexit 7", stdout="7\n"),
     "a failure in a trap": fails("trap 'rm absent' EXIT\necho work", "in a trap failed", "|| true", stdout="work\n"),
@@ -355,6 +368,8 @@ BACKGROUND = {
         "until [ -e up ]; do sleep 0.02; done\nkill $!\nwait $!",
         "line 4: `wait $!` failed with status 3",
     ),
+    "a server that is awaited after &&": completes("server &\nserver-tests\nkill $! && wait $!", "passed\n"),
+    "a server behind a filter": completes("server 2>&1 | perl -pe 1 &\nserver-tests\nkill %1\nwait", "passed\n"),
     "a server and a trap": completes("server &\ntrap 'kill $(jobs -p)' EXIT\nserver-tests", "passed\n"),
     "a server and failing tests": fails(
         'server &\ntrap "kill $!" EXIT\nserver-tests --fail\necho no', "server-tests", "line 3", stdout="failed\n"
