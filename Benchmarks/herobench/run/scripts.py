@@ -13,6 +13,7 @@ SCRIPTS = {
     "strict, one command": "echo done",
     "strict, three lines": "cd .\nname=done\necho $name",
     "strict, a pipe into head": "seq 3 | head -n 1",
+    "strict, a sourced file with a pipe": "echo 'seq 3 | head -n 1' >lib.sh; . ./lib.sh",
 }
 KEYLESS = "runner.get without a key, 32 connections"
 
@@ -24,10 +25,10 @@ def measure(options: argparse.Namespace, figures: Figures) -> None:
             nodes = {build.name: stack.enter_context(Node.standalone(build.binary)) for build in options.builds}
             for figure, script in ({BARE: "echo done"} | SCRIPTS).items():
                 targets = {name: run_target(node, script, figure != BARE) for name, node in nodes.items()}
-                add(options, figures, figure, targets, '"success"', 1000, n)
+                add(options, figures, figure, targets, '"success"', 2500, n)
             body = call("runner.get", ["bench"])
             targets = {name: Target(node.port, body, [node.pid]) for name, node in nodes.items()}
-            add(options, figures, KEYLESS, targets, '"concurrency"', 25_000, n)
+            add(options, figures, KEYLESS, targets, '"concurrency"', 250_000, n)
     for figure in (BARE, *SCRIPTS, KEYLESS):
         figures.show(figure)
     for figure in (name for name in SCRIPTS if name.startswith("strict")):
