@@ -19,10 +19,16 @@ enum ErrorTrap {
     if [[ $hero_action == resume ]]; then set +e -T; trap 'set -e +T; trap - DEBUG' DEBUG
     elif [[ $hero_action ]]; then
       [[ $hero_all != *' '* || $hero_command == [\(\[][\(\[]* ]] || hero_status=$hero_all
-      if [[ ${BASH_SOURCE-} == \#(LoadedCode.copies)/* ]]; then
-        hero_file=\#(LoadedCode.sourcePrefix)${BASH_SOURCE##*/}; hero_line+=" of ${!hero_file-$BASH_SOURCE}"
-      elif [[ ${BASH_SOURCE:-$0} != "$0" ]]; then hero_line+=" of $BASH_SOURCE"
-      elif [[ $hero_status == *' '* || $hero_command == *'\#(GuardedText.marker)'* ]]; then \#(cases(of: spans, in: source)):; fi
+      hero_file=${BASH_SOURCE:-$0}
+      if [[ $hero_file == \#(LoadedCode.copies)/* ]]; then
+        hero_file=\#(LoadedCode.sourcePrefix)${hero_file##*/}; hero_file=${!hero_file-$BASH_SOURCE}
+      fi
+      if [[ $hero_status != *' '* && $hero_command != *'\#(GuardedText.marker)'* ]]; then :
+      elif [[ $hero_file == "$0" ]]; then \#(cases(of: spans, in: source)):
+      elif [[ -f $hero_file && -r $hero_file ]]; then
+        mapfile -t -s $((hero_line - 1)) -n 1 hero_all <"$hero_file"; hero_command=${hero_all-$hero_command}
+      fi
+      [[ $hero_file == "$0" ]] || hero_line+=" of $hero_file"
       hero_advice='add `|| true`'
       [[ $hero_status != *'141 '* ]] || hero_advice='write `set +o pipefail` before it, since its reader left early'
       hero_command="line $hero_line: \`${hero_command:0:200}\`"

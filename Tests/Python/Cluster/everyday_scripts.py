@@ -253,7 +253,7 @@ LOADED = {
     "head in a sourced file": completes(sourcing("cat $BIG | head -1\n", ". ./lib.sh\necho end"), "1\nend\n"),
     "a broken dump in a sourced function": fails(
         sourcing(HAS + "backup() { broken-dump | gzip >db.gz; }\n", ". ./lib.sh\nbackup\necho no"),
-        "line 2 of ./lib.sh",
+        "line 2 of ./lib.sh: `backup() { broken-dump | gzip",
         "status 3 | 0",
     ),
     "a failure in a plain sourced file": fails(sourcing("\nls absent\n", ". ./lib.sh\necho no"), "line 2 of ./lib.sh"),
