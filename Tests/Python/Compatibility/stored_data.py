@@ -59,7 +59,7 @@ def node_with_webhook(sandbox, binary, store, status):
     webhook = {"name": "hook", "url": receiver.url, "secret": WEBHOOK_SECRET}
     config = {
         "store": store,
-        "cluster": {"listen": f"127.0.0.1:{sandbox.port()}"},
+        "cluster": {"listen": f"127.0.0.1:{sandbox.port()}", "keys": ["5c" * 32]},
         "secrets": {"keys": [attachments.SECRETS_KEY]},
         "retention": {"days": 0},
         "jobs": {"max_output_bytes": 4096, "priority_aging": 0},
@@ -67,9 +67,7 @@ def node_with_webhook(sandbox, binary, store, status):
         # Its job runs until the recording node is killed, and ends immediately on the next one.
         "executors": {"hang": {"command": ["/bin/echo", "recovered"] if status == 200 else ["/bin/sleep", "600"]}},
     }
-    node = PartialNode(sandbox, binary, "n1", config)
-    node.variables["XDG_CONFIG_HOME"] = str(sandbox.path)
-    return node, store.get("postgres", {}).get("url"), receiver
+    return PartialNode(sandbox, binary, "n1", config), store.get("postgres", {}).get("url"), receiver
 
 
 def fill(node):
@@ -115,6 +113,8 @@ def record(binary, fixtures, kind, filling=contextlib.nullcontext):
     with Sandbox() as sandbox:
         node, url, receiver = node_with_webhook(sandbox, binary, sandbox.store(kind), status=503)
         catalog.configure(node)
+        # Beside a member that does not confine its jobs, the node would refuse the keys of scope user.
+        node.variables["HERO_JOBS_CONFINE"] = "false"
         # With PostgreSQL, a clean stop leaves the file `instance.stopped`.
         node.start().stop()
         with filling(node.start()):

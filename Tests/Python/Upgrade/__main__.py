@@ -10,6 +10,7 @@ from . import (
     alerts,
     calls,
     controls,
+    default_key,
     deployments,
     full_stop,
     in_place,
@@ -142,6 +143,7 @@ def move_store():
 def check(store):
     rollback.check(store)
     roll(store)
+    default_key.check(store)
     alerts.check(store, OLD_BINARY)
     return_to_old_node(store)
     services.check(store)

@@ -25,7 +25,7 @@ def fields(facts):
 def beside_old_member(node):
     """A drained member of the previous release keeps the defaults off. The recorded files need its command line."""
     sandbox, config = node.sandbox, json.loads(node.config.read_text())
-    config["cluster"] = {"listen": f"127.0.0.1:{sandbox.port()}", "seeds": [config["cluster"]["listen"]]}
+    config["cluster"] |= {"listen": f"127.0.0.1:{sandbox.port()}", "seeds": [config["cluster"]["listen"]]}
     peer = Node(sandbox, OLD_BINARY, "n2", {name: config[name] for name in ("store", "cluster", "secrets")}).start()
     wait_for("two members", lambda: len(present(node)) == len(present(peer)) == 2)
     node.cli("cluster", "drain", peer.name, "--wait")
