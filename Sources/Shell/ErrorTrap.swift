@@ -1,7 +1,7 @@
 /// The action of a strict script's trap for `ERR`, which names the command that ends the script.
 ///
-/// It also lets a script continue whose `sleep` or `wait` was interrupted by a signal that it handles. Neither is work,
-/// and the script has its own clean-up to do. `errexit` returns with the next command.
+/// It also lets a script continue whose `sleep` or `wait` was interrupted by a signal that it handles. That is how such
+/// a script gets to its clean-up or reload. `errexit` returns with the next command.
 enum ErrorTrap {
   /// Keeps the text far below the limit of execve(2) for a variable.
   private static let maximumQuotedLines = 100

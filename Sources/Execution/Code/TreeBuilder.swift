@@ -92,7 +92,7 @@ package struct TreeBuilder: Sendable {
       wrapperEnvironment: { settings.environment(of: executor).map { "\($0.key)=\($0.value)" } }, by: launcher.launcher,
       groupBoundsProcesses: launcher.groups?.boundsProcesses ?? false)
     // With -e, a line that fails is not hidden by the next one.
-    executor.run(command, by: code.rules, lenient: "-ec", after: "exec 2>&1; ", in: &order, launcher: launcher.launcher)
+    executor.run(command, by: code.rules, lenient: "-ec", after: "exec 2>&1; ", in: &order)
     order.startDirectory = directory.code(of: code.tree)
     for path in [directory.code(of: code.tree), directory.home(of: code.tree)] { order.allow(path, isWritable: true) }
     return order

@@ -17,9 +17,9 @@ package struct JobScript: Sendable {
 
 extension LaunchOrder {
   /// Adds what a strict script needs besides its text.
-  mutating func provide(for script: StrictScript, by launcher: Launcher) {
-    environment += script.variables(program: launcher.nodeProgram.path)
-    if script.loadsCode { sandbox?.mounts += launcher.nodeProgram.filesToMount.map { "r\($0)" } }
+  mutating func provide(for script: StrictScript) {
+    environment += script.variables(program: RunningProgram.path)
+    if script.loadsCode { sandbox?.mounts += RunningProgram.filesToMount.map { "r\($0)" } }
   }
 }
 
@@ -55,8 +55,7 @@ extension ProcessExecutor {
   /// Makes an order run a command that has no file, such as a check.
   /// - Parameter lenient: the options of /bin/sh, for a command without the strict shell.
   func run(
-    _ command: String, by rules: StepRules, lenient: String, after prefix: String = "", in order: inout LaunchOrder,
-    launcher: Launcher
+    _ command: String, by rules: StepRules, lenient: String, after prefix: String = "", in order: inout LaunchOrder
   ) {
     guard rules.errexit, !command.utf8.starts(with: "#!".utf8) else {
       order.command = ["/bin/sh", lenient, prefix + command]
@@ -68,7 +67,7 @@ extension ProcessExecutor {
     words.insert("--norc", at: words.firstIndex(of: script.options[0]) ?? 1)
     order.command = words + ["-c", script.text]
     order.environment.removeAll(where: StrictScript.isVariable)
-    order.provide(for: script, by: launcher)
+    order.provide(for: script)
   }
 
   /// Whether a job is certain to find this program, which saves it a shell that looks for it. Only the system's own

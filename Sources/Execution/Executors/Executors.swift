@@ -156,7 +156,7 @@ public struct ProcessExecutor: Sendable {
     }
     order.sandbox = sandbox?.order(payloadFile: payloadFile)
     order.confinement = confinement?.order(payloadFile: payloadFile)
-    if let script { order.provide(for: script, by: launcher) }
+    if let script { order.provide(for: script) }
     if !wrapper.isEmpty {
       order.wrapper = wrapper + [launcher.path]
       order.wrapperEnvironment = wrapperEnvironment()

@@ -13,8 +13,6 @@ public final class Launcher: Sendable {
 
   /// The absolute path, which is appended to an executor's wrapper command.
   package let path: String
-  /// The node's own binary, which strict scripts run (`LoadedCode`).
-  let nodeProgram = RunningProgram()
   /// An open descriptor of the executable.
   private let program: Int32
   /// A pipe whose write end only the node holds, so that every launcher sees EOF when the node exits.
@@ -51,7 +49,7 @@ public final class Launcher: Sendable {
 
   /// Opens the launcher in the directory of the running binary.
   public convenience init() throws(UnusableLauncher) {
-    let own = RunningProgram().path
+    let own = RunningProgram.path
     let directory = own[..<(own.lastIndex(of: "/") ?? own.startIndex)]
     try self.init(path: "\(directory)/\(Self.fileName)")
   }

@@ -172,7 +172,7 @@ struct CopyLauncher: Sendable {
 
   private func execute(_ check: CopyProgram.Check, _ setup: Setup, as owner: ObjectIdentifier) async -> CopyEnd {
     var order = setup.order
-    setup.executor.run(check.command, by: setup.program.job.rules, lenient: "-c", in: &order, launcher: launcher)
+    setup.executor.run(check.command, by: setup.program.job.rules, lenient: "-c", in: &order)
     var group: ControlGroups.Group?
     var end: CopyEnd
     do throws(UVError) {

@@ -215,6 +215,9 @@ def test_a_script_ends_if_its_sourced_pipelines_cannot_be_checked(sandbox):
     refused = run("seq 1000000 | grep -q 1")
     assert (refused.returncode, refused.stdout) == (1, "") and "write `set +o pipefail`" in refused.stderr
     assert run("seq 1000000 | grep -q 1", "set +o pipefail;").stdout == run("false || true").stdout == "yes\n"
+    # An upgrade puts another file at that path.
+    shutil.copy(BINARY, program)
+    assert run("seq 1000000 | grep -q 1").stdout == "yes\n"
 
 
 def all_but_programs(directory, names):
