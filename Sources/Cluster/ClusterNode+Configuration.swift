@@ -18,7 +18,7 @@ extension ClusterNode {
     public var settings = GossipSettings.lan
     /// The cluster keys: at least one, of 32 bytes each. The first encrypts; all decrypt.
     public var keys: [[UInt8]]
-    /// Whether nobody chose the key. A peer that refuses it may then be a member from a release that had no default key.
+    /// Whether nobody chose the key. A former peer that refuses it may then run a release that had no default key.
     package var hasDefaultKey = false
     /// If set, peer links authenticate with certificates. UDP packets still use `keys`.
     public var certificates: LinkCertificates?

@@ -174,7 +174,9 @@ actor Discovery {
     for (seedIndex, seed) in node.configuration.seeds.enumerated() {
       node.tasks.start(on: self) { await $0.contact(seed: seed, seedIndex, event) }
     }
-    for peer in formerPeers { node.tasks.start(on: self) { event.yield(.result(await $0.pushPull.run(with: peer))) } }
+    for peer in formerPeers {
+      node.tasks.start(on: self) { event.yield(.result(await $0.pushPull.run(with: peer, isFormerPeer: true))) }
+    }
     guard pendingResults > 0 else { return search }
     collecting: for await next in events {
       switch next {

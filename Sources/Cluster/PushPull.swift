@@ -50,8 +50,9 @@ actor PushPull {
   }
 
   /// Runs a push-pull with the node at an address.
+  /// - Parameter isFormerPeer: whether a member had that address in this node's previous run.
   @discardableResult
-  func run(with address: MemberAddress) async -> PushPullResult {
+  func run(with address: MemberAddress, isFormerPeer: Bool = false) async -> PushPullResult {
     if await address == identity.hello.profile.address { return .isSelf }
     switch await node.links.dial(address, orUse: await name(at: address)) {
     case .failure(.isSelf):
@@ -61,7 +62,7 @@ actor PushPull {
       outdatedPeers.note(refusal, at: address)
       node.logger.debug("push-pull failed", metadata: ["address": "\(address)", "reason": "\(refusal)"])
       if case .protocolVersions = refusal { return .incompatible("\(address): \(refusal)") }
-      if refusal == .notOfThisCluster, node.configuration.hasDefaultKey {
+      if refusal == .notOfThisCluster, isFormerPeer, node.configuration.hasDefaultKey {
         return .incompatible(
           "\(address): \(refusal); if it runs an older release or as another user, stop all nodes and start them "
             + "with one release and one user, or give them the same cluster.keys")

@@ -18,15 +18,19 @@ def test_only_nodes_of_the_same_user_join(sandbox):
     # Earlier releases used this key when there was none.
     node_of("other", sandbox, "zeros", [first], keys=["0" * 64]).start()
 
-    stranger = node_of("other", sandbox, "stranger", [first])
-    stranger.launch()
-    wait_for("the advice", lambda: not stranger.is_ready() and "same cluster.keys" in readiness(stranger))
+    node_of("other", sandbox, "stranger", [first]).start()
     assert members(first) == members(second) == {"n1": "alive", "n2": "alive"}
 
-    # It has not started a second cluster beside the first, but may once that is gone.
-    for node in first, second:
-        node.stop()
-    wait_for("the stranger to be ready", stranger.is_ready)
+
+def test_a_member_whose_default_key_has_changed_starts_no_second_cluster(sandbox):
+    first = node_of("owner", sandbox, "n1").start()
+    second = node_of("owner", sandbox, "n2", [first]).start()
+    second.stop()
+    second.variables["XDG_CONFIG_HOME"] = str(sandbox.path / "other")
+    second.launch()
+    wait_for("the advice", lambda: not second.is_ready() and "same cluster.keys" in readiness(second))
+    first.stop()
+    wait_for("the node to be ready", second.is_ready)
 
 
 def readiness(node):
