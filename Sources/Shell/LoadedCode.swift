@@ -48,6 +48,7 @@ package enum LoadedCode {
       { local hero_status=$? -; set +ax -f; } 2>/dev/null
       printf -v hero_text '%q ' "$@"
       [[ $1 != builtin && $1 != command ]] || shift
+      [[ ${2-} != -- ]] || set -- "$1" "${@:3}"
       local IFS=: hero_path=${2-} hero_code= hero_new= hero_fd= hero_dir
       [[ ${BASH_SOURCE[1]-} != \#(copies)/* ]] || hero_fd=${BASH_SOURCE[1]##*/}
       case $1 in

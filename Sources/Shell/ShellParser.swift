@@ -175,8 +175,8 @@ struct ShellParser {
   }
 
   private static func loadsCode(_ words: ArraySlice<Word>) -> Bool {
-    guard words.count > 1, let name = words.first, name.count <= 7,
-      words[words.startIndex + 1].first != UInt8(ascii: "-")
+    guard let name = words.first, name.count <= 7, let next = words.dropFirst().first,
+      next.first != UInt8(ascii: "-") || next.elementsEqual("--".utf8)
     else { return false }
     switch String(decoding: name, as: UTF8.self) {
     case "builtin", "command": return words.startIndex == 0 && loadsCode(words.dropFirst())

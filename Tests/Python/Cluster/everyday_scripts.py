@@ -303,6 +303,9 @@ LOADED = {
     "eval of an array": completes("eval a=(x y)\necho ${a[1]}", "y\n"),
     "eval of getopt": completes('o=$(getopt -o a: -- -a \'x y\')\neval set -- "$o"\necho "$2"', "x y\n"),
     "eval sees the last status": completes("(exit 3) || eval 'echo $?'", "3\n"),
+    "source with --": completes(sourcing(HAS, "source -- ./lib.sh\nhas 1 && echo yes"), "yes\n"),
+    "trap with --": completes("trap -- 'cat $BIG | grep -q 1 && echo yes || echo no' EXIT", "yes\n"),
+    "a trap that is removed with --": completes("trap -- 'echo no' EXIT\ntrap -- - EXIT\necho end", "end\n"),
     "builtin source": completes(sourcing(HAS, "builtin source ./lib.sh\nhas 1 && echo yes"), "yes\n"),
     "a reload during source": completes(
         sourcing(HAS, "trap 'eval : \\| :' HUP\n. <(cat lib.sh; sleep 0.1; kill -HUP $$)\nhas 1 && echo yes"), "yes\n"
