@@ -77,7 +77,7 @@ struct GuardedText {
 }
 
 /// Returns a word of the shell that stands for exactly this text.
-func shellQuoted(_ text: String) -> String {
+package func shellQuoted(_ text: String) -> String {
   let parts = text.utf8.split(separator: UInt8(ascii: "'"), omittingEmptySubsequences: false)
   return "'\(parts.map { String(decoding: $0, as: UTF8.self) }.joined(separator: #"'\''"#))'"
 }

@@ -1,7 +1,8 @@
+import Shell
+
 /// Quotes text as one word of a shell command, unless it needs no quotes.
 func shellWord(_ text: String) -> String {
-  if !text.isEmpty, text.allSatisfy(isWordCharacter) { return text }
-  return "'" + text.unicodeScalars.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
+  !text.isEmpty && text.allSatisfy(isWordCharacter) ? text : shellQuoted(text)
 }
 
 /// Whether a character needs no quotes within a word, in a shell or in YAML.
