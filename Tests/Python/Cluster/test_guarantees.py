@@ -10,11 +10,18 @@ from live_nodes import STORES
 
 # These events meet every feature only in the long run, as `STORE/features/EVENT`.
 ONLY_IN_LONG_RUN = {
-    "sqlite": "broken-link drain full-restart hung-disk move rolling-restart slow-starts".split(),
-    "postgres": "broken-link drain failover hung-disk join long-absence restart restart-in-place".split(),
+    "sqlite": "broken-link drain full-restart hung-disk move rolling-restart slow-starts".split()
+    + "blip firewall partition peer-restart".split(),
+    "postgres": "broken-link drain failover hung-disk join long-absence restart restart-in-place".split()
+    + "blip outage-restart".split(),
 }
 # These meet the workload of the pairs instead, which also checks their reports and pauses.
-ALONE = ["failover", "lossy-failover", "broken-link"]
+ALONE = [
+    *(f"postgres/patient/{name}" for name in ("failover", "lossy-failover", "broken-link", "outage-restart")),
+    "sqlite/patient/peer-restart",
+    "sqlite/patient-lan/blip,firewall",
+    "sqlite/patient-lan/partition",
+]
 # Add a pair that has found a fault, unless a cheaper test shows that fault. Each order occurs here.
 PAIRS = [
     "postgres/patient-distant/move,restart-in-place",
@@ -39,21 +46,24 @@ def test_the_manual_lists_every_feature_and_event(kind):
     assert listed == {event.title for event in EVENTS.values()}
 
 
+def case(plan, name):
+    is_timed = plan.values.get("profile", "lan") == "lan" or plan.steps[0].event == "slow-starts"
+    return pytest.param(plan, id=name, marks=[pytest.mark.timing] if is_timed else [])
+
+
 def single_events():
-    for plan in plans.single_events():
-        if (name := plan.steps[0].event) not in ONLY_IN_LONG_RUN[plan.store]:
-            marks = [pytest.mark.timing] if plan.values["profile"] == "lan" or name == "slow-starts" else []
-            yield pytest.param(plan, id=f"{name}-{plan.store}", marks=marks)
+    played = [plan for plan in plans.single_events() if plan.steps[0].event not in ONLY_IN_LONG_RUN[plan.store]]
+    return [case(plan, f"{plan.steps[0].event}-{plan.store}") for plan in played]
 
 
-@pytest.mark.parametrize("plan", list(single_events()))
+@pytest.mark.parametrize("plan", single_events())
 def test_every_feature(sandbox, new_store, plan):
     driver.play(plan, sandbox, new_store)
 
 
-@pytest.mark.parametrize("name", ALONE)
-def test_an_event_alone(sandbox, new_store, name):
-    driver.play(Plan.parse(f"postgres/patient/{name}"), sandbox, new_store)
+@pytest.mark.parametrize("plan", [case(Plan.parse(text), text) for text in ALONE])
+def test_an_event_alone(sandbox, new_store, plan):
+    driver.play(plan, sandbox, new_store)
 
 
 @pytest.mark.parametrize("text", PAIRS)
@@ -62,15 +72,24 @@ def test_a_pair(sandbox, new_store, text):
 
 
 def test_every_event_is_played_here():
-    played = [*(case.values[0] for case in single_events()), *map(Plan.parse, PAIRS)]
-    assert {step.event for plan in played for step in plan.steps} | set(ALONE) == set(EVENTS)
+    played = [*(each.values[0] for each in single_events()), *map(Plan.parse, ALONE + PAIRS)]
+    assert {step.event for plan in played for step in plan.steps} == set(EVENTS)
+
+
+def test_a_sqlite_plan_keeps_its_majority():
+    for text in "2/kill", "kill+kill", "silent-host", "5/silent-host+kill", "2/store-move,silent-host", "2/join,blip":
+        Plan.parse(f"sqlite/defaults/{text}")
+    for text in "2/silent-host", "2/full-restart", "4/partition+restart", "decommission,blip":
+        with pytest.raises(ValueError):
+            Plan.parse(f"sqlite/defaults/{text}")
 
 
 def test_every_possible_pair_has_a_plan_on_each_store_that_its_text_repeats():
     pairs = plans.pairs(seed=1)
     found = {kind: {tuple(s.event for s in plan.steps) for plan in pairs if plan.store == kind} for kind in STORES}
     on_sqlite = EVENTS.keys() - {"database-outage", "failover", "lossy-failover", "brief-silence"}
-    on_postgres = EVENTS.keys() - {"store-move"}
+    on_sqlite -= {"outage-restart", "cut-off-peer"}
+    on_postgres = EVENTS.keys() - {"store-move", "partition", "peer-restart"}
     assert found["postgres"] == set(itertools.product(on_postgres, repeat=2))
     after_the_move = {("store-move", name) for name in on_postgres}
     assert found["sqlite"] == set(itertools.product(on_sqlite - {"store-move"}, on_sqlite)) | after_the_move

@@ -11,7 +11,9 @@ from guarantees.history import (
     Excuse,
     History,
     LostRuns,
+    MinorityCall,
     Outcome,
+    Ownership,
     Pause,
     Problem,
     Release,
@@ -80,6 +82,25 @@ def killed(node, moment, **fields):
     return add("excuses", Excuse(place=node, start=moment, end=moment + 10, **fields))
 
 
+def once(text, status="completed"):
+    """A job that may start only once, and has ended at 105."""
+    outcome = Outcome(status, 2, 105, "end 0\n")
+    return [ran("once-0", text), put("submissions", "once-0", 1), put("outcomes", "once-0", outcome)]
+
+
+def asked_minority(code, has_effect=False):
+    return add("minority_calls", MinorityCall(100, "n1", "runner.update", code, has_effect))
+
+
+def owned(**after):
+    return add("ownerships", Ownership(100, {"own": "n1", "spread": "n1"}, after))
+
+
+def backlog(urgent, ordinary):
+    starts = [ran(name, f"start n2 {moment}") for name, moment in (("urgent", urgent), ("plain", ordinary)) if moment]
+    return [*starts, put("backlogs", "urgent", ["plain"])]
+
+
 def still(probe, start, end):
     return put("progress", probe, [moment for moment in range(0, END, 2) if not start < moment < end])
 
@@ -138,6 +159,8 @@ FAILED = put("outcomes", "job", Outcome("failed", 2, 3, None))
 TWICE = ran("job", "start n1 2, start n2 101, end n2 102")
 THRICE = ran("job", "start n1 2, start n1 101, start n1 202, end n1 203")
 ENDED_TWICE = ran("job", "start n1 2, end n1 98, start n2 101, end n2 102")
+# It finishes during an outage that began at 80, and its node stops at 100.
+HELD = [ran("job", "start n1 2, end n1 90, start n2 101, end n2 102"), add("episodes", Span(start=80, end=120))]
 OVERLAP = ran("job", "start n1 2, overlap n2 101, start n2 101, end n2 102")
 CRASH = [allowed(DOWN), add("required_problems", Problem(*DOWN, 15, must_stay=True, start=100, end=300))]
 ALONE = [allowed(DOWN), add("required_problems", Problem(*DOWN, 15, webhook_delay=45, start=100, end=300))]
@@ -161,6 +184,10 @@ BAD = {
         "a job fails": [FAILED],
         "it fails before its stop": [FAILED, put("stops", "job", 50)],
         "it fails although it had its script": [FAILED, add("lost_scripts", 2.5)],
+        "a job that may start only once fails without an event": once("start n1 2", "failed"),
+        "another node is killed": [*once("start n1 2", "failed"), killed("n2", 100)],
+        "it had finished before the stop": [*once("start n1 2, end n1 99", "failed"), killed("n1", 100)],
+        "an ordinary job fails with its node": [FAILED, ran("job", "start n1 2"), killed("n1", 2.5)],
         "it stays queued": [put("outcomes", "job", Outcome("queued", None, None, None)), put("stops", "job", 2)],
         "it completes without its end": [ran("job", "start n1 2")],
         "its log has a hole": [put("outcomes", "job", Outcome("completed", 2, 3, "1\n3\nend 3\n"))],
@@ -179,7 +206,8 @@ BAD = {
     },
     "attempts_exclude_each_other": {
         "an excused attempt finds the lock taken": [OVERLAP, killed("n1", 100)],
-        "it does long after a split": [OVERLAP, killed("n1", 50, splits=True)],
+        "a lost disk has forgotten the first attempt": [OVERLAP, killed("n1", 100, forgets=True)],
+        "it does long after a restore": [OVERLAP, killed("n1", 50, splits=True)],
         "the standby knew of the first attempt": [OVERLAP, killed("n1", 100), ROLLBACK],
         "the forgotten attempt should be dead": [overlapped("job", 95, 140), ROLLBACK],
         "a service runs twice after lost commits": [overlapped(WEB, 95, 101), killed("n1", 100), ROLLBACK],
@@ -191,8 +219,24 @@ BAD = {
         "the kill comes later": [TWICE, killed("n1", 200)],
         "the kill came earlier": [ran("job", "start n1 200, start n2 300, end n2 301"), killed("n1", 100)],
         "two reruns for one kill": [THRICE, killed("n1", 100)],
-        "the outcome was acknowledged": [ENDED_TWICE, killed("n1", 100), put("acknowledgements", "job", [(98, 99)])],
-        "it had ended an hour before": [ran("job", "start n1 2, end n1 3, start n2 3601"), killed("n1", 3600)],
+        "the outcome was acknowledged": [
+            ENDED_TWICE,
+            killed("n1", 100, is_crash=True),
+            put("acknowledgements", "job", [(98, 99)]),
+        ],
+        "it had finished just before a stop": [ENDED_TWICE, killed("n1", 100)],
+        "it finished while its node was silent": [ENDED_TWICE, killed("n1", 95)],
+        "its result was held at a restart": [*HELD, killed("n1", 100)],
+        "it was held at a crash": [*HELD, killed("n1", 100, is_crash=True)],
+        "only other results outlast their lease": [*HELD, killed("n1", 100, discards="other")],
+        "it had finished before the absence": [
+            ran("job", "start n1 2, end n1 95, start n2 200"),
+            killed("n1", 100, discards=JOBS),
+        ],
+        "a signal reached only its next attempt": [
+            ran("job", "start n1 2, end n1 98, start n2 101, end n2 102, signal n2 103"),
+            killed("n1", 100),
+        ],
         "it ran throughout the lost commits": [TWICE, ROLLBACK],
         "it had ended long before them": [ran("job", "start n1 2, end n1 3, start n2 101"), ROLLBACK],
         "its outcome was acknowledged before them": [
@@ -234,7 +278,21 @@ BAD = {
         "it interrupts a task of another worker": [released(), worker("n2", "v2", "start at 105"), INTERRUPTED],
         "the new worker loses a task": [released(), NEW_WORKER, ran("shop-0", "start n1 106, start n2 110")],
     },
+    "some_jobs_start_only_once": {
+        "it starts again after a crash": [
+            *once("start n1 2, start n2 101, end n2 102"),
+            killed("n1", 100, is_crash=True),
+        ],
+    },
     "the_pinned_service_stays": {"it moves": [ran(PINNED, "start n1 2, start n2 101"), killed("n1", 100)]},
+    "a_minority_changes_nothing": {
+        "an edit succeeds": [asked_minority(None, has_effect=True)],
+        "it succeeds and is lost": [asked_minority(None)],
+        "it is refused but takes effect": [asked_minority(-32005, has_effect=True)],
+        "it gets an error that clients do not repeat": [asked_minority(-32603)],
+    },
+    "a_blip_moves_no_runner": {"one moves": [owned(own="n1", spread="n2")]},
+    "urgent_jobs_go_first": {"it is overtaken": backlog(101, 100), "it never starts": backlog(None, 100)},
     "only_the_deployed_version_runs": {
         "the old version outlasts a deployment": [released(), seen("workers", "v1", 121)],
         "the schedule keeps it": [released(), seen("schedule", "v1", 121)],
@@ -319,8 +377,18 @@ GOOD = {
     "a kill interrupts a job": [TWICE, killed("n1", 100), put("acknowledgements", "job", [(102, 103)])],
     "the outcome before a retry is read late": [TWICE, killed("n1", 100), put("acknowledgements", "job", [(1, 3)])],
     "two kills do": [THRICE, killed("n1", 100), killed("n1", 200)],
-    "a kill precedes the acknowledgement": [ENDED_TWICE, killed("n1", 100)],
-    "both sides of a split run a job": [OVERLAP, killed("n1", 100, splits=True)],
+    "a crash precedes the write of a result": [ENDED_TWICE, killed("n1", 100, is_crash=True)],
+    "a held result outlasts its lease": [*HELD, killed("n1", 100, discards=JOBS)],
+    "a signal precedes the exit": [
+        ran("job", "start n1 2, end n1 100.1, signal n1 100.2, start n2 101, end n2 102"),
+        killed("n1", 100),
+    ],
+    "a restored cluster runs a job too": [OVERLAP, killed("n1", 100, forgets=True, splits=True)],
+    "a job that may start only once is interrupted": [*once("start n1 2", "failed"), killed("n1", 100)],
+    "a restore repeats it": [*once("start n1 2, start n2 101, end n2 102"), killed("n1", 100, forgets=True)],
+    "a minority refuses an edit": [asked_minority(-32005)],
+    "runners stay through a blip": [owned(own="n1", spread="n1", new="n2")],
+    "an urgent job goes first": backlog(100, 101),
     "a service moves": [ran(WEB, "start n1 2, start n2 101"), killed("n1", 100, moves=True)],
     "a service follows its runner's handover": [ran(LICENSED, "start n2 2, start n3 101"), HANDOVER],
     "a deployment interrupts a task": [released(), NEW_WORKER, INTERRUPTED],

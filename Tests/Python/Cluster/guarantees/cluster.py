@@ -71,6 +71,9 @@ class JoinedNode(Member):
         assert done.returncode == 0, done.stderr
         return done.stdout
 
+    def join(self, token, is_shared):
+        self.set_up("join", token, *([] if is_shared else ["--sqlite"]))
+
     def configure(self, changes):
         file = self.data / "node.json"
         file.write_text(json.dumps(merged(json.loads(file.read_text()), changes)))
@@ -91,7 +94,7 @@ class JoinedCluster(Cluster):
         self.authority = shutil.copy(first.data / "ca.pem", sandbox.path)
         for node in self.nodes:
             if node is not first:
-                node.set_up("join", token)
+                node.join(token, is_shared=bool(url))
             node.others = self.nodes
             node.configure(config)
             node.start()

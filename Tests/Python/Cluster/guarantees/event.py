@@ -17,7 +17,7 @@ class Event:
     stores, store_afterwards = ("sqlite", "postgres"), None
     # Whether one node less accepts runners afterwards.
     takes_node = False
-    adds_node = False
+    adds_node = removes_node = False
     # The stores with which the cluster survives it only if another node is left.
     needs_peer_with = ()
     fewest_nodes = 1
@@ -25,6 +25,10 @@ class Event:
     is_exclusive = False
     # Whether a node or the database does not respond while it lasts.
     is_outage = False
+    # How many nodes it keeps from voting at a time, and whether their peers then lack the proof that they have stopped.
+    absent_voters, is_silent = 0, False
+    # Whether it lasts for a fixed time, and not until the cluster has reacted.
+    is_timed = False
     # Whether a node's processes may continue while it hears nothing of the cluster's changes.
     isolates_node = False
     # Whether it calls `outage_began`, which ends a job.
@@ -55,6 +59,9 @@ class Event:
 
     @classmethod
     def may_overlap(cls, earlier):
+        if cls.needs_network and earlier.needs_network:
+            # A connection has only one mark.
+            return False
         return not cls.is_exclusive and not earlier.is_exclusive and earlier.may_be_overlapped(cls)
 
     @classmethod

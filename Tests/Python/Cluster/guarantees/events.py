@@ -13,7 +13,6 @@ from .event import Event
 from .history import (
     ALL,
     ALL_BUT_PINNED,
-    EVERYWHERE,
     FIRINGS,
     JOBS,
     LEASED,
@@ -23,17 +22,20 @@ from .history import (
     LostRuns,
     Span,
 )
+from .invariants import spool_seconds
 from .reports import FAULT_DELAY, HUNG_DISK_DELAY, STANDSTILL_DELAY
-from .scene import RESTART_LIMIT, TAKEOVER
+from .scene import RESTART_LIMIT, TAKEOVER, UNSERVED
 
 # What SQLite nodes report about the work of a member that is down, or has returned.
 OF_ABSENCE = ("run_lost", "run_out_of_order", "results_held", "service_unplaced", "node_alone")
 # Within how many seconds the queues of a silent node resume with PostgreSQL, however long its lease is.
 QUEUE_TAKEOVER = 25
+# By how many seconds a restart in place extends the wait for a silent SQLite node.
+RESTART_GRACE = 45
 
 
 class NodeFault(Event):
-    is_outage, problems = True, OF_ABSENCE
+    is_outage, absent_voters, problems = True, 1, OF_ABSENCE
 
     def state(self):
         return {row["name"]: row["state"] for row in self.scene.peek("cluster.members") or []}.get(self.target.name)
@@ -43,8 +45,19 @@ class NodeFault(Event):
             self.expect("the failure", lambda: self.state() == "failed")
 
     def stop(self, node):
-        status = self.scene.stop(node)
-        assert status == 0 or self.other, f"{node.name} exited with status {status}"
+        self.stop_together(node)
+
+    def stop_together(self, *nodes):
+        for node in nodes:
+            self.scene.signal(node)
+        for node in nodes:
+            status = node.process.wait(self.scene.patience)
+            assert status == 0 or self.other, f"{node.name} exited with status {status}"
+
+    def crash_with_results(self, node):
+        """Kills a node late enough for the results of its finished jobs to be on its disk."""
+        time.sleep(spool_seconds(self.scene.history))
+        self.scene.stop(node, signal.SIGKILL)
 
 
 class Kill(NodeFault):
@@ -70,38 +83,54 @@ class Kill(NodeFault):
 
 
 class LongAbsence(Kill):
-    title, lasts = "Owner down longer than the lease", False
+    title, lasts = "Long absence", False
 
     def recover(self):
-        time.sleep(max(self.target.down_since + self.scene.job_lease + 1 - time.time(), 0))
+        time.sleep(max(self.target.down_since + self.scene.beyond_job_leases - time.time(), 0))
         super().recover()
+
+
+class PeerRestart(Kill):
+    """The jobs finish while their owner is down. One peer then restarts in order, and the others crash in turn."""
+
+    title, stores, lasts = "Peer restart", ("sqlite",), False
+    fewest_nodes, absent_voters = 3, 2
+
+    def begin(self):
+        super().begin()
+        scene = self.scene
+        scene.work.finish_jobs()
+        for number, peer in enumerate(scene.available):
+            if peer in scene.available:
+                peer = scene.take(peer)
+                self.crash_with_results(peer) if number else self.stop(peer)
+                scene.start(peer)
 
 
 class SilentHost(NodeFault):
     title, may_fail_restarts, ends_job, isolates_node = "Silent host", True, True, True
-    counts_anew = False
+    is_silent, counts_anew = True, False
 
     def begin(self):
         scene = self.scene
         self.target, self.since = scene.take(self.target), time.time()
-        scene.note(f"{self.target.name} freezes")
-        # When it continues, it may blame its peers and the database.
-        scene.allow("node_down", "database_unavailable")
+        # It may blame its peers and the database.
+        scene.allow("node_down", "database_unavailable" if scene.is_shared else "no_majority")
         self.report = self.require("node_down", self.target.name, scene.detection + FAULT_DELAY)
-        if scene.is_shared:
-            self.pause = scene.pause(JOBS, scene.node_lease + TAKEOVER)
-            self.limit_pause()
-        else:
-            self.pause = scene.pause(JOBS, scene.detection)
-            scene.excuse(FIRINGS, splits=True)
-            if isinstance(self.other, RestartInPlace):
-                # A node that freezes in its restart finds no peer in time, and then runs its runners' services itself.
-                scene.excuse(self.roaming, splits=True)
-            self.target.excuse = scene.excuse(UNPINNED, place=self.target.name, splits=True)
-        scene.was_split |= not scene.is_shared
-        self.target.process.send_signal(signal.SIGSTOP)
-        scene.work.outage_began()
+        self.pause = scene.pause(JOBS if scene.is_shared else ALL_BUT_PINNED, scene.takeover)
+        self.limit_pause()
+        self.fall_silent()
+        if self.ends_job:
+            scene.work.outage_began()
         self.await_detection()
+
+    def fall_silent(self):
+        self.scene.note(f"{self.target.name} freezes")
+        self.target.process.send_signal(signal.SIGSTOP)
+
+    def resume(self):
+        self.scene.note(f"{self.target.name} continues")
+        self.target.process.send_signal(signal.SIGCONT)
 
     def await_detection(self):
         self.expect_failure()
@@ -109,54 +138,64 @@ class SilentHost(NodeFault):
     def limit_pause(self):
         """Peers count the silence only while they run and reach the database."""
         scene, other = self.scene, self.other
+        seconds = QUEUE_TAKEOVER if scene.is_shared else scene.takeover
         if not other or not (other.is_outage or isinstance(other, RestartInPlace)):
-            self.pause.end = min(self.pause.end, time.time() + QUEUE_TAKEOVER)
+            self.pause.end = min(self.pause.end, time.time() + seconds)
         elif not self.counts_anew:
-            self.pause.end = time.time() + QUEUE_TAKEOVER
+            is_extended = not scene.is_shared and isinstance(other, RestartInPlace)
+            self.pause.end = time.time() + seconds + (RESTART_GRACE if is_extended else 0)
             if other.is_over.is_set():
                 self.counts_anew = True
-                scene.pause(UNPINNED, scene.node_lease + TAKEOVER)
+                scene.pause(UNPINNED, scene.takeover)
 
     @property
     def shortest_freeze(self):
-        return self.scene.node_lease + TAKEOVER if self.scene.is_shared else 0
+        return self.scene.takeover
 
     def is_taken_over(self):
         scene, overtime = self.scene, time.time() - self.since - self.shortest_freeze
-        if scene.is_shared:
-            self.limit_pause()
+        self.limit_pause()
         if self.other and overtime > 15:
             return True
         return overtime > 0 and (owners := scene.owners()) and self.target.name not in owners.values()
 
-    def recover(self):
+    def await_takeover(self):
         scene = self.scene
         if any(not scene.is_drained(node) for node in scene.cluster.nodes if node is not self.target):
             self.wait_for("the takeover", self.is_taken_over)
+
+    def recover(self):
+        scene = self.scene
+        self.await_takeover()
         self.report.close()
-        scene.note(f"{self.target.name} continues")
-        self.target.process.send_signal(signal.SIGCONT)
-        if scene.is_shared:
-            self.excuse_its_work()
+        self.resume()
+        self.excuse_its_work() if scene.is_shared else self.excuse_its_leases()
         scene.note_absence(self.target, self.since)
         scene.release(self.target)
 
     def excuse_its_work(self):
-        """Its work survives within the leases, and its services then follow their runners."""
+        """With PostgreSQL, its work survives within its lease, and its services then follow their runners."""
         scene, scope = self.scene, {"place": self.target.name, "start": self.since}
         if self.other:
             # A service that the other event has stopped waits for this node, which might be running it.
-            scene.pause(UNPINNED, min(time.time() - self.since, scene.node_lease + TAKEOVER), start=self.since)
+            scene.pause(UNPINNED, min(time.time() - self.since, scene.takeover), start=self.since)
         if scene.outlasts_node_lease(self.since):
             scene.allow("lease_too_short", since=self.since)
-            scene.pause(UNPINNED, scene.node_lease + TAKEOVER, start=self.since)
+            scene.pause(UNPINNED, scene.takeover, start=self.since)
             self.target.excuse = scene.excuse(ALL_BUT_PINNED, **scope)
             if scene.lacked_nodes:
                 self.services_follow_takeover()
             return
         self.target.excuse = scene.excuse(UNPINNED, moves=True, **scope)
-        if scene.outlasts_job_leases(self.since):
+        if scene.outlasts_job_lease(self.since, scene.peer_lease):
             self.target.excuse = scene.excuse(LEASED, **scope)
+
+    def excuse_its_leases(self):
+        """With SQLite, its single services end with its node lease, and its jobs only with their own leases."""
+        scene, names = self.scene, []
+        names += [UNPINNED] if scene.outlasts_node_lease(self.since) else []
+        names += [LEASED] if scene.outlasts_job_lease(self.since, scene.peer_lease) else []
+        self.target.excuse = scene.excuse("|".join(names), place=self.target.name, start=self.since)
 
 
 class BriefSilence(SilentHost):
@@ -171,7 +210,7 @@ class BriefSilence(SilentHost):
 
 
 class DatabaseOutage(Event):
-    """It is longer than the job leases if the node lease allows that. Otherwise it is longer than the node lease."""
+    """It outlasts a worker's job lease if the node lease allows that, and otherwise the node lease."""
 
     title, stores = "Database outage", ("postgres",)
     is_outage = may_fail_restarts = ends_job = refuses_writes = True
@@ -208,16 +247,38 @@ class DatabaseOutage(Event):
         if isinstance(self.other, NodeFault):
             self.takeover_places_anew()
         is_too_long = scene.outlasts_node_lease(self.since)
-        ends_job_leases = (is_too_long or stops_node) and scene.outlasts_job_leases(self.since)
         if is_too_long:
             scene.allow("lease_too_short", "service_unplaced", since=self.since)
-            scene.excuse(ALL_BUT_PINNED, start=self.since, place=EVERYWHERE if ends_job_leases else NODES)
-        elif ends_job_leases:
-            scene.excuse(JOBS, start=self.since)
+            scene.excuse(ALL_BUT_PINNED, start=self.since, place=NODES)
+        if is_too_long or stops_node:
+            scene.excuse_unrenewed_jobs(self.since, nodes=None if is_too_long else NODES)
         # A service that has stopped cannot start without the database.
         if is_too_long or self.other:
             self.pause.names = ALL_BUT_PINNED
             scene.allow("service_unplaced", since=self.since)
+
+
+class OutageRestart(DatabaseOutage, NodeFault):
+    """The jobs finish while the database is down. One peer then crashes, the other nodes stop, and all start again."""
+
+    title, problems, seconds = "Outage restart", (*DatabaseOutage.problems, *OF_ABSENCE), 0
+
+    def begin(self):
+        super().begin()
+        scene = self.scene
+        scene.work.finish_jobs()
+        self.report.close()
+        self.nodes = [scene.take(node) for node in scene.available]
+        for node in self.nodes[1:2]:
+            self.crash_with_results(node)
+        self.stop_together(*self.nodes[:1], *self.nodes[2:])
+        scene.launch(*self.nodes)
+
+    def recover(self):
+        super().recover()
+        self.services_follow_takeover()
+        self.takeover_places_anew()
+        self.scene.await_start(*self.nodes)
 
 
 class BrokenMachine(Event):
@@ -379,23 +440,31 @@ class RollingRestart(NodeFault):
 
 
 class FullRestart(NodeFault):
-    title, lasts = "Full restart", True
+    title, lasts, is_silent = "Full restart", True, True
 
     def begin(self):
         scene = self.scene
         self.target = scene.take(self.target)
         others = [scene.take(node) for node in reversed(scene.available)]
         # The owner stops last, so it cannot hand anything over.
-        for node in (*others, self.target):
-            self.stop(node)
+        if scene.is_shared:
+            for node in (*others, self.target):
+                self.stop(node)
+        else:
+            # One by one, they would lend it their votes, and could not start without it.
+            self.stop_together(*others, self.target)
+            scene.allow(*UNSERVED)
         scene.start(*others)
+        if not scene.is_shared:
+            # Nothing tells them that it has stopped.
+            scene.pause(ALL_BUT_PINNED, scene.takeover)
 
     def recover(self):
         self.scene.start(self.target)
 
 
 class RestartInPlace(Event):
-    title = "Restart in place"
+    title, absent_voters = "Restart in place", 1
     problems = ("service_unplaced",)
 
     def begin(self):
@@ -449,7 +518,7 @@ class RestartInPlace(Event):
             if node not in scene.taken and node.process.poll() is not None and self.other.may_fail_restarts:
                 scene.note(f"{node.name} has died in its restart")
                 scene.taken.add(node)
-                node.excuse = scene.excuse(place=node.name, start=self.since)
+                node.excuse = scene.excuse(place=node.name, start=self.since, is_crash=True)
                 scene.allow(("node_down", node.name), *OF_ABSENCE, since=self.since)
                 node.down_since = self.since
                 scene.start(node)
@@ -477,12 +546,13 @@ class LostDisk(Event):
         with scene.work.killing():
             for node in self.lost:
                 scene.stop(node, signal.SIGKILL)
+                node.excuse.discards = JOBS
         scene.cluster.wipe(*self.lost)
         scene.work.disks_were_lost(self.lost)
         if scene.is_shared:
             # No node is left to see that the others have died, so the new ones wait for their leases.
             # A firing that the kill interrupted cannot create its job until then.
-            scene.pause(ALL, scene.node_lease + TAKEOVER)
+            scene.pause(ALL, scene.takeover)
             scene.allow("node_down", "runner_unavailable", ("schedule_failing", "pipeline"))
             self.services_follow_takeover()
             self.takeover_places_anew()
@@ -490,7 +560,7 @@ class LostDisk(Event):
             scene.loses_jobs = True
             scene.history.losses.append(Span(start=0, end=time.time()))
             # Only the lost disk knew of the latest firings.
-            scene.excuse(FIRINGS, start=0, splits=True)
+            scene.excuse(FIRINGS, start=0, forgets=True)
             # It returns while its runners move.
             self.services_follow_takeover()
             # Its unfinished runs are lost, and stay listed for an hour.
@@ -515,7 +585,7 @@ class Restore(Event):
         for name in self.schedules:
             scene.call("schedule.pause", name=name)
         # The new cluster knows nothing that follows the export, and does not wait for the workers of the former one.
-        scene.excuse(JOBS, splits=True)
+        scene.excuse(JOBS, forgets=True, splits=True)
         scene.node.cli("store", "export", *([] if scene.is_shared else ["--cluster"]), "-o", self.backup)
         self.nodes = [scene.take(node) for node in scene.available]
         with scene.work.killing():
@@ -540,5 +610,5 @@ class Restore(Event):
 
 FAULTS = (
     *(Kill, LongAbsence, SilentHost, BriefSilence, DatabaseOutage, SickNode, FullDisk, FailingJobs, LostDisk, Restore),
-    *(Restart, RollingRestart, FullRestart, RestartInPlace, Upgrade),
+    *(Restart, RollingRestart, FullRestart, RestartInPlace, Upgrade, PeerRestart, OutageRestart),
 )

@@ -10,7 +10,7 @@ import threading
 from harness import Gates
 from live_nodes import ROOT, wait_for
 
-from . import jobs, queues, settings
+from . import invariants, jobs, queues, settings
 from .feature import CALLER_LIMIT, Feature, for_all
 
 FEATURES = {
@@ -134,6 +134,12 @@ class Features:
     def await_progress(self):
         pass
 
+    def queue_backlog(self, owner):
+        pass
+
+    def finish_jobs(self):
+        pass
+
     def outage_began(self):
         self.finished.end()
 
@@ -173,4 +179,5 @@ class Features:
             for_all(waiting, lambda feature: feature.check())
         kept = [feature for feature, cell in self.promised.items() if cell != "Lost"]
         for_all(kept, lambda feature: feature.check_starts())
-        return []
+        rules = (invariants.a_minority_changes_nothing, invariants.a_blip_moves_no_runner)
+        return invariants.violations(self.scene.history, rules)

@@ -7,8 +7,8 @@ from collections import namedtuple
 from dataclasses import dataclass, field
 from datetime import datetime
 
-# Patterns for places: the nodes, and also the workers.
-NODES, EVERYWHERE = r"n\d+", ".*"
+# Patterns for places: the nodes, the separate worker, and both.
+NODES, WORKER, EVERYWHERE = r"n\d+", r"(?!n\d+$).*", ".*"
 # The ledger has a job under its id, and a service under this prefix and its name.
 SERVICE = "service:"
 # Patterns for the names in the ledger, and for those of the probes: the runners of the streams, and the services.
@@ -16,6 +16,8 @@ ALL, SERVICES, JOBS, FIRINGS = ".*", f"{SERVICE}.*", f"(?!{SERVICE}).*", ".*@.*"
 # The jobs that can have a job lease. Those of the runner `own` and of the schedules run on their owner.
 LEASED = f"(?!(steady-)?own-|{FIRINGS}){JOBS}"
 PINNED = f"{SERVICE}pinned"
+# The jobs whose runner has `on_node_loss: fail`.
+ONCE = "once-.*"
 # The application's services, whose names in the ledger come from `copy_name`, and the jobs of its workers.
 WEB, WORKERS, TASKS = f"{SERVICE}web(:.*)?", f"{SERVICE}workers:.*", "(steady-)?shop-.*"
 # A copy of a service on all nodes is bound to its node like a pinned one.
@@ -34,6 +36,10 @@ Alert = namedtuple("Alert", "time is_open kind subject cause")
 Sighting = namedtuple("Sighting", "start end name version")
 # An attempt of a task that has not completed, and counts towards `max_attempts`.
 SpentAttempt = namedtuple("SpentAttempt", "job started cause")
+# A call to a node that had no majority, with its error's code or None, and whether its change existed afterwards.
+MinorityCall = namedtuple("MinorityCall", "time node method code has_effect")
+# The owners of the runners before and after a fault that must not move them.
+Ownership = namedtuple("Ownership", "time before after")
 
 
 @dataclass(kw_only=True)
@@ -66,12 +72,18 @@ class Scope(Span):
 
 @dataclass
 class Excuse(Scope):
-    """Lets each job or service start once more, if it ran at the place meanwhile."""
+    """Lets each job or service start once more, if it ran at the place meanwhile and had not finished."""
 
     place: str = EVERYWHERE
     # Whether the next start must be on another node.
     moves: bool = False
-    # Whether two clusters, or two sides of one, do not know of each other's attempts.
+    # Whether the place crashes at the start, and so loses the results that it has not yet written to its disk.
+    is_crash: bool = False
+    # The pattern of the jobs whose undelivered results are lost too: with their disk, or because their lease has ended.
+    discards: str | None = None
+    # Whether the store forgets all attempts and outcomes since the start.
+    forgets: bool = False
+    # Whether a restored cluster does not know of the attempts that still run for the former one.
     splits: bool = False
 
 
@@ -132,7 +144,7 @@ class History:
 
     # What happened.
 
-    # The `ledger.Entry`s, with the words start, end, fail and overlap.
+    # The `ledger.Entry`s, with the words start, end, fail, overlap and signal.
     entries: list = field(default_factory=list)
     # By job: when its submission was acknowledged, when an operator stopped or retried it, and its `Outcome`.
     submissions: dict = field(default_factory=dict)
@@ -151,6 +163,10 @@ class History:
     # Those of the runner with code, named `job` or `service`.
     code_sightings: list = field(default_factory=list)
     spent_attempts: list = field(default_factory=list)
+    minority_calls: list = field(default_factory=list)
+    ownerships: list = field(default_factory=list)
+    # By urgent job: the jobs of its runner that were queued before it, with a lower priority.
+    backlogs: dict = field(default_factory=dict)
     # While the probes and the schedule ran.
     probed: Span = field(default_factory=Span)
     # Each event, or pair that overlaps, until the cluster had recovered.

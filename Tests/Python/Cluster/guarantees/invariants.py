@@ -5,14 +5,19 @@ import math
 import re
 from datetime import datetime
 
+from ledger import Entry
+
 from . import reports
-from .history import FIRST_VERSION, NO_CODE, PINNED, SERVICE, TASKS, WORKERS, Excuse, Span, clock
+from .history import FIRST_VERSION, NO_CODE, ONCE, PINNED, SERVICE, TASKS, WORKERS, Excuse, Span, clock
 
 FIRING_SECONDS = 10
 # How long the cluster may take to repair itself after the database has lost commits.
 REPAIR_SECONDS = 20
 # How long after the commit of its start an attempt may write to the ledger.
 LAUNCH_SECONDS = 5
+# After how long a result that has not been acknowledged is written to its node's disk.
+SPOOL_SECONDS = 1
+UNAVAILABLE = -32005
 
 
 def no_job_is_lost(history):
@@ -55,7 +60,30 @@ def was_made_to_fail(history, name, words):
     outcome = history.outcomes[name]
     if name in history.stops and history.stops[name] <= outcome.ended + 0.001:
         return True
+    if re.fullmatch(ONCE, name) and was_interrupted(history, name):
+        return True
     return not words and outcome.started and any(outcome.started < at < outcome.ended for at in history.lost_scripts)
+
+
+def was_interrupted(history, name):
+    """A job that may start only once fails where another would start again, even before it has written its start."""
+    outcome, own = history.outcomes[name], [entry for entry in history.entries if entry.job == name]
+    starts, failure = [entry for entry in own if entry.word == "start"], Entry("start", name, "", outcome.ended)
+    if not starts:
+        return any(excuse.covers(name) and ran_during(outcome, excuse) for excuse in history.excuses)
+    return any(excuses(history, excuse, own, starts[-1], failure) for excuse in history.excuses)
+
+
+def some_jobs_start_only_once(history):
+    """Only a store that has forgotten the first start may repeat it."""
+    for name, own in history.entries_by_name().items():
+        starts = [entry for entry in own if entry.word == "start" and re.fullmatch(ONCE, name)]
+        for earlier, later in itertools.pairwise(starts):
+            restores = [excuse for excuse in history.excuses if excuse.forgets]
+            if any(excuses(history, excuse, own, earlier, later) for excuse in restores):
+                continue
+            if not any(span.has(earlier.time, LAUNCH_SECONDS) for span in history.rollbacks):
+                yield f"{name} started on {earlier.node}, and again on {later.node} at {clock(later.time)}"
 
 
 def firing_times(names):
@@ -128,14 +156,35 @@ def excuses(history, excuse, entries, earlier, later):
         return False
     if earlier.time > excuse.end or later.time < excuse.start or excuse.moves and earlier.node == later.node:
         return False
-    known_until = excuse.start if excuse.splits else later.time
+    known_until = excuse.start if excuse.forgets else later.time
     told = history.acknowledgements.get(earlier.job, [])
     if any(earlier.time < recorded and known < known_until for recorded, known in told):
         return False
-    # A healthy cluster stores an outcome immediately, whether or not a client asks for it.
-    trouble = next((episode.start for episode in history.episodes if episode.has(excuse.start)), excuse.start)
-    ends = [entry.time for entry in entries if entry.word in ("end", "fail")]
-    return not any(earlier.time < moment < trouble - history.margin for moment in ends)
+    return all(end >= results_lost_from(history, excuse, earlier.job) for end in finishes(entries, earlier, later))
+
+
+def finishes(entries, earlier, later):
+    """When an attempt ran to its end. One that a signal reached before it had exited has not finished."""
+    own = [entry for entry in entries if earlier.time < entry.time < later.time]
+    if any(entry.word == "signal" for entry in own):
+        return []
+    return [entry.time for entry in own if entry.word in ("end", "fail")]
+
+
+def spool_seconds(history):
+    return SPOOL_SECONDS + history.margin / 5
+
+
+def results_lost_from(history, excuse, name):
+    """The time since which a job may have finished, and still start again."""
+    if excuse.forgets or excuse.discards and re.fullmatch(excuse.discards, name):
+        # A healthy cluster stores an outcome immediately, whether or not a client asks for it.
+        trouble = next((episode.start for episode in history.episodes if episode.has(excuse.start)), excuse.start)
+        return trouble - spool_seconds(history)
+    # A service that exits has no result to keep.
+    if name.startswith(SERVICE):
+        return -math.inf
+    return excuse.start - spool_seconds(history) if excuse.is_crash else math.inf
 
 
 def is_forgotten(history, rollback, entries, earlier, later):
@@ -200,6 +249,27 @@ def the_pinned_service_stays(history):
     for entry in history.entries:
         if entry.job == PINNED and entry.node != "n1":
             yield f"the pinned service ran on {entry.node} at {clock(entry.time)}"
+
+
+def a_minority_changes_nothing(history):
+    for call in history.minority_calls:
+        if call.code != UNAVAILABLE or call.has_effect:
+            response = f"error {call.code}" if call.code else "success"
+            effect = "has taken effect" if call.has_effect else "had no effect"
+            yield f"{call.method} on the cut-off {call.node} returned {response} at {clock(call.time)}, and {effect}"
+
+
+def a_blip_moves_no_runner(history):
+    for moment, before, after in history.ownerships:
+        if moved := {name: (owner, after[name]) for name, owner in before.items() if after.get(name, owner) != owner}:
+            yield f"runners had moved by {clock(moment)}: {moved}"
+
+
+def urgent_jobs_go_first(history):
+    for urgent, backlog in history.backlogs.items():
+        starts = [entry for entry in history.entries if entry.word == "start" and entry.job in {urgent, *backlog}]
+        if starts and (first := min(starts, key=lambda entry: entry.time)).job != urgent:
+            yield f"{first.job} started on {first.node} at {clock(first.time)}, before {urgent}"
 
 
 def version_at(releases, moment):
@@ -268,7 +338,11 @@ INVARIANTS = (
     attempts_exclude_each_other,
     orphans_are_killed,
     every_rerun_has_its_own_excuse,
+    some_jobs_start_only_once,
     the_pinned_service_stays,
+    a_minority_changes_nothing,
+    a_blip_moves_no_runner,
+    urgent_jobs_go_first,
     only_the_deployed_version_runs,
     nothing_runs_without_its_code,
     only_the_deployed_code_runs,
@@ -283,5 +357,5 @@ INVARIANTS = (
 )
 
 
-def violations(history):
-    return [f"{invariant.__name__}: {text}" for invariant in INVARIANTS for text in invariant(history)]
+def violations(history, invariants=INVARIANTS):
+    return [f"{invariant.__name__}: {text}" for invariant in invariants for text in invariant(history)]

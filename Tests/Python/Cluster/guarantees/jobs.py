@@ -4,63 +4,38 @@ import base64
 import hashlib
 import os
 
-from harness import exchange, settled
 from live_nodes import wait_for
 
 from .feature import ON_OWNER, ON_PEERS, Feature
 
 
-class Caller:
-    """Calls the scene's node, and collects the running members that `Hero-Unreachable` names."""
-
-    def __init__(self, scene):
-        self.scene, self.name, self.unchecked = scene, scene.node.name, set()
-
-    def call(self, method, /, **params):
-        result, header = exchange(self.scene.node, method, **params)
-        self.unchecked |= {node.name for node in self.scene.cluster.running} & set((header or "").split(", "))
-        return result
-
-
 class Exclusive(Feature):
-    """A duplicate must be refused. One that passes because a member took over a second is followed by another."""
+    def refusal(self, name, **options):
+        """Returns the code with which a submission is refused, or None."""
+        [outcome] = self.call("jobs.submit", jobs=[self.job(name, **options)])
+        return outcome.get("error", {}).get("code")
 
-    duplicates = ("a", "b", "c")
-
-    def check(self):
-        for name in self.duplicates:
-            caller = Caller(self.scene)
-            if self.refuses(caller, name):
-                return
-            assert caller.unchecked, "a duplicate was accepted although every running member was asked"
-            wait_for(f"{caller.unchecked} to be asked again", self.asks_every_member)
-        raise AssertionError("a member was too slow for every duplicate")
-
-    def asks_every_member(self):
-        caller = Caller(self.scene)
-        settled(caller, "jobs.create", job=self.job("probe"))
-        return not caller.unchecked
-
-    def is_taken(self, caller, name, **options):
-        [outcome] = settled(caller, "jobs.submit", jobs=[self.job(name, **options)])
-        assert "error" not in outcome or outcome["error"]["code"] == -32004, outcome
-        return "error" in outcome
+    def check_unavailable(self, name, **options):
+        """A name that the missing node may hold is refused, and a new one is not."""
+        response = self.scene.node.respond("jobs.submit", {"jobs": [self.job(name, **options)]})
+        [outcome] = response.get("result", [response])
+        assert outcome.get("error", {}).get("code") == -32005, response
+        assert self.refusal("new") is None
 
 
 class Ids(Exclusive):
     title = "An id names one job"
 
     def arrange(self):
-        for name in self.duplicates:
-            self.complete(name)
+        self.complete("job")
 
-    def refuses(self, caller, name):
-        self.last = name
-        assert settled(caller, "job.run", job=self.job(name)) == {"success": f"{self.id(name)}\n"}
-        return self.is_taken(caller, name, payload="true") and self.starts().count(name) == 1
+    def check(self):
+        assert self.call("job.run", job=self.job("job")) == {"success": f"{self.id('job')}\n"}
+        assert self.refusal("job", payload="true") == -32004
 
-    def check_starts(self):
-        assert self.starts().count(self.last) == 1
+    def check_waiting(self):
+        super().check_waiting()
+        self.check_unavailable("job")
 
 
 class Unique(Exclusive):
@@ -70,20 +45,16 @@ class Unique(Exclusive):
     def arrange(self):
         self.hold("first", unique={"key": "k"})
 
-    def refuses(self, caller, name):
-        if self.is_taken(caller, name, held=True, unique={"key": "k"}):
-            return True
-        # Otherwise this job would hold the key against the next.
-        self.call("job.stop", job_id=self.id(name))
-        self.wait(name, "failed")
-        return False
-
     def check(self):
         self.wait("first", "running")
-        super().check()
+        assert self.refusal("second", unique={"key": "k"}) == -32004
         self.gates.open(self.id("first"))
         self.wait("first")
         self.complete("later", unique={"key": "k"})
+
+    def check_waiting(self):
+        super().check_waiting()
+        self.check_unavailable("second", unique={"key": "k"})
 
 
 class Needs(Feature):

@@ -1,4 +1,4 @@
-"""A private loopback network, which can drop the packets between two nodes."""
+"""A private loopback network, which can drop or reject the packets between nodes."""
 
 import contextlib
 import ctypes
@@ -17,16 +17,25 @@ OWN_NAMESPACE = "/proc/thread-self/ns/net"
 RULES = """table ip cut {{
   chain sent {{
     type filter hook output priority 0
-    meta skgid {groups[0]} th dport {ports[1]} meta mark set {mark} ct mark set {mark}
-    meta skgid {groups[1]} th dport {ports[0]} meta mark set {mark} ct mark set {mark}
+    {marks}
   }}
   chain received {{
     type filter hook input priority 0
-    meta mark {mark} drop
-    ct mark {mark} drop
+    {verdicts}
   }}
 }}
 """
+DROP = ["{match} drop"]
+# The reset belongs to the connection that it rejects.
+REJECT = ["{match} tcp flags & rst == rst accept", "{match} meta l4proto tcp reject with tcp reset"]
+REJECT += ["{match} meta l4proto udp reject"]
+
+
+def rules(routes, mark, verdicts):
+    """Each route is the group of a sender, and a port."""
+    marks = [f"meta skgid {group} th dport {port} meta mark set {mark} ct mark set {mark}" for group, port in routes]
+    lines = [line.format(match=f"{kind} mark {mark}") for kind in ("meta", "ct") for line in verdicts]
+    return RULES.format(marks="\n".join(marks), verdicts="\n".join(lines))
 
 
 class Network:
@@ -49,7 +58,7 @@ class Network:
         self.namespace = os.readlink(OWN_NAMESPACE)
         subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
         try:
-            self.nft(RULES.format(groups=(1, 2), ports=(1, 2), mark=1), "--check")
+            self.nft(rules([(1, 2)], 1, DROP + REJECT), "--check")
         except subprocess.CalledProcessError:
             pytest.skip("network namespaces need nftables with connection tracking to drop packets")
 
@@ -61,9 +70,11 @@ class Network:
         return ["setpriv", f"--regid={self.group(node)}", "--keep-groups"]
 
     @contextlib.contextmanager
-    def cut(self, *pair):
-        ports = [node.peers.rpartition(":")[2] for node in pair]
-        self.nft(RULES.format(groups=list(map(self.group, pair)), ports=ports, mark=next(self.marks)))
+    def cut(self, node, peers, ports=(), verdicts=DROP):
+        """Separates a node from some peers, and from further ports."""
+        links = [*((node, peer) for peer in peers), *((peer, node) for peer in peers)]
+        routes = [(self.group(sender), receiver.peers.rpartition(":")[2]) for sender, receiver in links]
+        self.nft(rules(routes + [(self.group(node), port) for port in ports], next(self.marks), verdicts))
         try:
             yield
         finally:

@@ -8,11 +8,18 @@ from harness import members, wait_for_postgres
 
 from .event import Event
 from .history import ALL, SERVICES, TASKS, UNPINNED
-from .scene import NODE_LEASE
 
 
 class Move(Event):
     title = "Move"
+
+    def prepare(self):
+        super().prepare()
+        self.backlog = self.scene.work.queue_backlog(self.target)
+
+    def conclude(self):
+        if self.backlog:
+            self.backlog.end()
 
     def begin(self):
         self.move(besides=[self.target])
@@ -68,7 +75,7 @@ class Join(Event):
 
     def set_up(self):
         try:
-            self.newcomer.set_up("join", self.token)
+            self.newcomer.join(self.token, self.scene.is_shared)
             return True
         except AssertionError:
             if not self.other:
@@ -123,7 +130,7 @@ class Drain(Emptying):
 
 
 class Decommission(Emptying):
-    title = "Decommission"
+    title, removes_node, absent_voters = "Decommission", True, 1
 
     def begin(self):
         self.choose()
@@ -152,6 +159,8 @@ class StoreMove(Event):
         self.scene.create_database()
         self.process = None
         self.arguments = ("store", "move", "--postgres", self.scene.url, "--yes")
+        if "node_lease" in self.scene.settings:
+            self.arguments += ("--node-lease", f"{self.scene.postgres_lease}s")
 
     def begin(self):
         scene = self.scene
@@ -177,7 +186,7 @@ class StoreMove(Event):
             self.launch()
         self.finish(self.process, *self.arguments)
         self.pause.close()
-        scene.is_shared, scene.node_lease = True, NODE_LEASE
+        scene.is_shared = True
         if not self.other:
             wait_for_postgres(*scene.cluster.nodes)
             # Configured runners are shared out again for a while after any start.
@@ -276,8 +285,7 @@ class PauseRunner(RunnerOrder):
 
     def verify(self):
         assert self.scene.call("runner.get", name=self.runner)["paused"], "the pause was forgotten"
-        # A node that was cut off learns of the pause when it returns.
-        assert self.count_starts() == self.starts or self.scene.was_split, "a paused runner has started a job"
+        assert self.count_starts() == self.starts, "a paused runner has started a job"
         self.scene.call("runner.resume", name=self.runner)
 
 
@@ -309,7 +317,7 @@ class RemoveRunner(RunnerOrder):
 
     def verify(self):
         self.wait_for("the removal to last", lambda: self.runner not in self.scene.call("list_runners"))
-        assert self.count_starts() == self.starts or self.scene.was_split, "a removed runner has started a job"
+        assert self.count_starts() == self.starts, "a removed runner has started a job"
 
 
 ORDERS = (Move, Join, Drain, Decommission, StoreMove, StopRunner, PauseRunner, StopJob, RemoveRunner)

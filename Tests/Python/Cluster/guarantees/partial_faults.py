@@ -7,10 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 from .event import Event
 from .events import OF_ABSENCE, BrokenMachine, DatabaseOutage, RestartInPlace
-from .history import ALL_BUT_PINNED, FIRINGS, JOBS, LEASED, SERVICES, UNPINNED
+from .history import ALL_BUT_PINNED, JOBS, LEASED, SERVICES, UNPINNED
 from .orders import Join, Move
 from .reports import HUNG_DISK_DELAY, LINK_DELAY
-from .scene import RESTART_LIMIT, TAKEOVER
+from .scene import RESTART_LIMIT
 
 # With SQLite, a disk counts as hung within 40 s, and the new owners then wait 30 s for the former one.
 SQLITE_HUNG_DISK_PAUSE = 70
@@ -33,11 +33,8 @@ class BrokenLink(Event):
     """It lasts longer than the job leases. A third node reaches both ends."""
 
     title, needs_network, fewest_nodes = "Broken link", True, 3
-    may_fail_restarts = isolates_node = True
-
-    @classmethod
-    def may_overlap(cls, earlier):
-        return super().may_overlap(earlier) and earlier is not cls
+    may_fail_restarts = isolates_node = is_silent = True
+    absent_voters = 1
 
     def prepare(self):
         super().prepare()
@@ -48,7 +45,7 @@ class BrokenLink(Event):
         scene = self.scene
         names = [node.name for node in self.ends]
         scene.note(f"packets between {' and '.join(names)} are dropped")
-        self.repair, self.since = scene.inject(scene.network.cut(*self.ends)), time.time()
+        self.repair, self.since = scene.inject(scene.network.cut(self.ends[0], self.ends[1:])), time.time()
         self.report = self.require("link_down", "|".join(names), LINK_DELAY)
         if removes_nodes(self.other):
             self.report.close()
@@ -60,36 +57,35 @@ class BrokenLink(Event):
         self.stop_watching = scene.repeat(0.1, self.note_partition)
 
     def note_partition(self):
-        """Without a third node, each end takes the other for failed."""
+        """Without a third node, which only PostgreSQL can spare, each end takes the other for failed."""
         scene = self.scene
         if self.is_partition or set(scene.available) != set(self.ends):
             return
         self.is_partition = True
         scene.allow(*(("node_down", node.name) for node in self.ends), *OF_ABSENCE)
-        if not scene.is_shared:
-            scene.was_split = True
-            scene.excuse(f"{FIRINGS}|{UNPINNED}", splits=True)
 
     def recover(self):
         scene = self.scene
-        time.sleep(max(self.since + scene.job_lease + 1 - time.time(), 0))
+        time.sleep(max(self.since + scene.beyond_job_leases - time.time(), 0))
         self.report.close()
         self.stop_watching()
         self.repair()
         scene.note("the link is back")
-        if self.needs_link:
+        if self.needs_link and scene.outlasts_job_lease(self.since, scene.peer_lease):
             self.excuse_jobs_across()
 
     def excuse_jobs_across(self):
         self.owners |= {*self.scene.owners().values(), *self.scene.former_owners}
         for owner, holder in itertools.permutations(self.ends):
             if owner.name in self.owners:
-                self.scene.excuse(LEASED, place=holder.name, start=self.since)
+                self.scene.excuse(LEASED, place=holder.name, start=self.since, discards=LEASED)
 
 
 class HungDisk(BrokenMachine):
     title, needs_loop_devices = "Hung disk", True
     may_fail_restarts = refuses_writes = isolates_node = True
+    # The node still votes, unless another event stops it and it cannot exit.
+    is_silent = True
 
     @classmethod
     def may_overlap(cls, earlier):
@@ -106,8 +102,8 @@ class HungDisk(BrokenMachine):
         if isinstance(self.other, RestartInPlace):
             # A restart that waits for the disk makes the node a silent host.
             scene.allow(("node_down", self.target.name), "lease_too_short", *OF_ABSENCE)
-            scene.excuse(place=self.target.name)
-            scene.pause(UNPINNED, RESTART_LIMIT + scene.node_lease + TAKEOVER)
+            scene.excuse(place=self.target.name, is_crash=True)
+            scene.pause(UNPINNED, RESTART_LIMIT + scene.takeover)
         if removes_nodes(self.other):
             self.report.close()
 
@@ -125,7 +121,7 @@ class HungDisk(BrokenMachine):
 
 
 class SlowStarts(Event):
-    """Together, the starts block the owner's loop for as long as the default node lease."""
+    """Together, the starts block the owner's loop for 15 s."""
 
     title, services = "Burst of slow starts", 100
     # Only debug builds read it.

@@ -15,27 +15,33 @@ from .failovers import FAILOVERS
 from .features import table
 from .orders import ORDERS
 from .partial_faults import PARTIAL_FAULTS
+from .partitions import PARTITIONS
 
 EVENTS = {
-    event.name(): event for event in (*FAULTS, *FAILOVERS, *PARTIAL_FAULTS, *ORDERS, *DEPLOYMENTS, *CODE_DEPLOYMENTS)
+    event.name(): event
+    for event in (*FAULTS, *FAILOVERS, *PARTIAL_FAULTS, *PARTITIONS, *ORDERS, *DEPLOYMENTS, *CODE_DEPLOYMENTS)
 }
 SIZES, USUAL_SIZE = range(2, 7), 3
-# The node lease, the gossip profile, the round trip to PostgreSQL and `History.margin`. Job leases keep their default.
+# PostgreSQL's node lease and round trip, the gossip profile and `History.margin`. Job leases keep their defaults.
 SETTINGS = {
     "defaults": {},
-    # docs/operations/postgresql-ha.md
-    "recommended": {"node_lease": 120},
+    "short": {"node_lease": SAFE_LEASE},
     # For a machine that runs other tests too.
     "patient": {"node_lease": 60, "profile": "wan", "margin": 30},
-    "distant": {"database_delay_ms": 10},
+    "patient-lan": {"node_lease": 60, "margin": 30},
+    "distant": {"node_lease": SAFE_LEASE, "database_delay_ms": 10},
     "patient-distant": {"node_lease": 60, "profile": "wan", "margin": 30, "database_delay_ms": 10},
 }
 # In place of those settings, this checks every feature of the manual through one event.
 EVERY_FEATURE = "features"
 # What such a plan changes in "patient", by event.
 FEATURE_SETTINGS = {
-    "long-absence": {"job_lease": SAFE_LEASE},
+    "long-absence": {"job_lease": SAFE_LEASE, "node_lease": SAFE_LEASE},
     "silent-host": {"job_lease": 600, "node_lease": SAFE_LEASE, "profile": "lan"},
+    "partition": {"job_lease": 600, "profile": "lan"},
+    "blip": {"job_lease": 600, "profile": "lan"},
+    "firewall": {"job_lease": 600},
+    "outage-restart": {"job_lease": 600, "node_lease": 120},
     "database-outage": {"job_lease": SAFE_LEASE, "node_lease": 120},
     # Nothing renews a lease while the new program starts.
     "restart-in-place": {"job_lease": 600},
@@ -44,7 +50,7 @@ FEATURE_SETTINGS = {
     "brief-silence": {"job_lease": 600, "node_lease": 120},
     "failover": {"job_lease": 600, "node_lease": 120},
     # The shortest lease whose renewals PostgreSQL takes in place of the owner.
-    "broken-link": {"job_lease": 45},
+    "broken-link": {"job_lease": 45, "node_lease": 30},
     "hung-disk": {"job_lease": 600},
     "slow-starts": {"job_lease": 600, "node_lease": SAFE_LEASE},
 }
@@ -116,6 +122,18 @@ class Plan:
             groups[-1].append(step) if step.overlaps else groups.append([step])
         return groups
 
+    def keeps_majority(self):
+        """Whether a SQLite cluster has enough voters for the events whose nodes are not known to have stopped."""
+        store, voters = self.store, self.size
+        for group in self.groups():
+            events = [EVENTS[step.event] for step in group]
+            needs_majority = store == "sqlite" and any(event.is_silent for event in events)
+            if needs_majority and voters <= 2 * sum(event.absent_voters for event in events):
+                return False
+            for event in events:
+                store, voters = event.store_afterwards or store, voters + event.adds_node - event.removes_node
+        return True
+
     def is_possible(self):
         store, spare_nodes = self.store, self.size - 1
         for event in self.events:
@@ -126,6 +144,8 @@ class Plan:
                 return False
             store = event.store_afterwards or store
         if not self.steps or self.steps[0].overlaps or self.size not in SIZES or self.most_nodes not in SIZES:
+            return False
+        if not self.keeps_majority():
             return False
         # The proxy that adds the delay serves one server.
         if self.needs_standby and "database_delay_ms" in self.values:
@@ -148,7 +168,7 @@ def choose(names, store, seed):
     targets = ["n1", *(chance.choice(["n1", "owner"]) for _ in names[1:])]
     has_database = store == "postgres" or any(EVENTS[name].store_afterwards for name in names)
     can_delay = has_database and not any(EVENTS[name].needs_standby for name in names)
-    settings = chance.choice(["defaults", "recommended", *(["distant"] if can_delay else [])])
+    settings = chance.choice(["defaults", *(["short"] if has_database else []), *(["distant"] if can_delay else [])])
     sized = [Plan(store, settings, tuple(map(Step, names, targets)), size) for size in SIZES]
     if not (possible := list(filter(Plan.is_possible, sized))):
         return None

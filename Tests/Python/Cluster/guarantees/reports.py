@@ -15,7 +15,7 @@ LONE_NODE_DELAY = 30
 STATES = {"node_unresponsive", "node_stopped", "node_drained", "node_not_ready", "link_down", "jobs_in_transfer"}
 STATES |= {"runners_unavailable", "runners_paused", "runners_moved", "last_run_failed"}
 # The problems that explain why any work stands still. Others must have its runner or service as their subject.
-CAUSES = {"node_down", "node_unhealthy", "database_unavailable", "disk_low"}
+CAUSES = {"node_down", "no_majority", "node_unhealthy", "database_unavailable", "disk_low"}
 # For how many seconds docs/reference/problems.md keeps a problem listed after its cause.
 AFTERMATH = {"lease_too_short": 300, "run_out_of_order": 3600, "commits_lost": 86400}
 

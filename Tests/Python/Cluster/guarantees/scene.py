@@ -12,17 +12,36 @@ from harness import TRANSIENT, Stores, merged
 from live_nodes import KEY, PATIENCE, RPCError, wait_for
 
 from .cluster import JoinedCluster
-from .history import ALL, ALL_BUT_PINNED, JOBS, PINNED, SERVICE, SERVICES, Excuse, History, Pause, Problem, Span, clock
+from .history import (
+    ALL,
+    ALL_BUT_PINNED,
+    JOBS,
+    LEASED,
+    NODES,
+    PINNED,
+    SERVICE,
+    WORKER,
+    Excuse,
+    History,
+    Pause,
+    Problem,
+    Span,
+    clock,
+)
 from .machines import Machines
 from .replication import ReplicatedStores
 from .reports import FAULT_DELAY, LONE_NODE_DELAY
 
 # The defaults, in seconds.
-JOB_LEASE, NODE_LEASE, RESTART_LIMIT = 60, 15, 30
-# For how many seconds after a node's lease its work may stay with it, according to docs/failures.md.
-TAKEOVER = 6
+JOB_LEASE, SQLITE_PEER_LEASE, POSTGRES_NODE_LEASE, RESTART_LIMIT = 60, 180, 120, 30
+# By gossip profile.
+SQLITE_NODE_LEASE = {"lan": 20, "wan": 60}
+# For how many seconds after a node's lease its work may stay with it, according to docs/guarantees.md.
+TAKEOVER, SQLITE_TAKEOVER = 6, 3
 # By gossip profile, the seconds until a silent member counts as failed.
 DETECTION = {"lan": 5, "wan": 45}
+# What may be reported while work has no node.
+UNSERVED = ("schedule_failing", "queue_unserved", "runner_unavailable", "service_unplaced")
 
 
 class Scene:
@@ -44,9 +63,11 @@ class Scene:
         self.database = self.url = None
         if self.is_shared:
             self.create_database()
+        self.settings, profile = settings, settings.get("profile", "lan")
+        # The job lease of a separate worker.
         self.job_lease = settings.get("job_lease", JOB_LEASE)
-        self.node_lease = settings.get("node_lease", NODE_LEASE) if self.is_shared else NODE_LEASE
-        self.detection = DETECTION[settings.get("profile", "lan")]
+        self.postgres_lease = settings.get("node_lease", POSTGRES_NODE_LEASE)
+        self.sqlite_lease, self.detection = SQLITE_NODE_LEASE[profile], DETECTION[profile]
         # It is closed before the sandbox, which would wait forever for a process on a hung disk.
         self.faults = contextlib.ExitStack()
         self.log = sandbox.enter_context((sandbox.path / "scene.log").open("w", buffering=1))
@@ -68,7 +89,7 @@ class Scene:
         self.history = History(margin=settings.get("margin", 10))
         # The spans that end when the cluster has recovered, and those that last as long as a state of the nodes.
         self.unsettled, self.lasting = [], {}
-        self.loses_jobs = self.was_split = self.lacked_nodes = False
+        self.loses_jobs = self.lacked_nodes = False
 
         self.work = work(self)
         config = merged({"jobs": {"drain_seconds": 0}}, self.work.config)
@@ -152,21 +173,30 @@ class Scene:
 
     def stop(self, node, number=signal.SIGTERM):
         """Returns the exit status of a node that the caller has taken."""
+        self.signal(node, number)
+        return node.process.wait(self.patience)
+
+    def signal(self, node, number=signal.SIGTERM):
         self.note(f"{node.name} gets {number.name}")
-        node.excuse = self.excuse(place=node.name)
+        node.excuse = self.excuse(place=node.name, is_crash=number == signal.SIGKILL)
         self.allow(("node_down", node.name))
         if number == signal.SIGTERM:
             self.pause(PINNED, is_ordered=True)
         node.down_since = time.time()
         node.process.send_signal(number)
-        return node.process.wait(self.patience)
 
     def start(self, *nodes):
         """Starts and releases nodes that `stop` has stopped."""
+        self.launch(*nodes)
+        self.await_start(*nodes)
+
+    def launch(self, *nodes):
         for node in nodes:
             self.note(f"{node.name} starts")
             node.excuse.close()
             node.launch()
+
+    def await_start(self, *nodes):
         for node in nodes:
             wait_for(f"{node.name} to be ready", node.is_ready, self.patience)
             self.note_absence(node, node.down_since)
@@ -180,6 +210,27 @@ class Scene:
         self.settle()
 
     # Guarantees
+
+    @property
+    def node_lease(self):
+        return self.postgres_lease if self.is_shared else self.sqlite_lease
+
+    @property
+    def takeover(self):
+        """Within how many seconds all work of a silent node has moved."""
+        return self.node_lease + (TAKEOVER if self.is_shared else SQLITE_TAKEOVER)
+
+    @property
+    def peer_lease(self):
+        """The job lease of a peer or a worker service."""
+        if self.is_shared:
+            return max(self.job_lease, 1.5 * self.node_lease)
+        return self.settings.get("job_lease", SQLITE_PEER_LEASE)
+
+    @property
+    def beyond_job_leases(self):
+        """How long a fault lasts that should outlast them. It spares those of peers if that would take minutes."""
+        return (self.peer_lease if self.peer_lease <= 1.5 * JOB_LEASE else self.job_lease) + 1
 
     @property
     def patience(self):
@@ -216,11 +267,11 @@ class Scene:
         """Work needs a healthy node that is not drained, whichever events have led to the lack of one."""
         history, serving = self.history, [node for node in self.healthy if not self.is_drained(node)]
         is_pin_ordered = self.is_drained(self.first) or self.first not in self.cluster.nodes
-        unserved = ("schedule_failing", "queue_unserved", "runner_unavailable", "service_unplaced")
         states = [
             (not self.available, history.blackouts, Span()),
             (not serving, history.pauses, Pause(ALL_BUT_PINNED)),
-            *((not serving, history.allowed_problems, Problem(kind)) for kind in unserved),
+            *((not serving, history.allowed_problems, Problem(kind)) for kind in UNSERVED),
+            (not self.available and not self.is_shared, history.allowed_problems, Problem("no_majority")),
             (len(serving) == 1 and self.lacks_licenses(*serving), history.pauses, Pause(f"{SERVICE}licensed")),
             (self.first not in serving, history.pauses, Pause(PINNED)),
             (is_pin_ordered, history.pauses, Pause(PINNED, is_ordered=True)),
@@ -235,7 +286,7 @@ class Scene:
         if self.is_shared and not self.available:
             # Nodes that all start anew do not remember a member that stays away, and wait for its lease.
             problem.close()
-            self.pause(ALL_BUT_PINNED, self.node_lease + TAKEOVER)
+            self.pause(ALL_BUT_PINNED, self.takeover)
         elif len(self.available) == 1 and len(self.cluster.nodes) > 2:
             problem.webhook_delay = self.detection + FAULT_DELAY + LONE_NODE_DELAY
 
@@ -248,22 +299,27 @@ class Scene:
             elif not holds and key in self.lasting:
                 self.lasting.pop(key).close()
 
-    def outlasts_job_leases(self, since):
+    def outlasts_job_lease(self, since, lease):
         """A lease is renewed after a third of its time, and its job is killed after nine tenths."""
-        return time.time() - since > self.job_lease / 2
+        return time.time() - since > lease / 2
 
     def outlasts_node_lease(self, since):
-        return time.time() - since > self.node_lease * 0.8 - 5
+        return time.time() - since > self.node_lease * 0.8 - (5 if self.is_shared else 1)
 
     def note_absence(self, node, since):
         """With PostgreSQL, any node can renew the leases of an absent owner."""
-        if (self.lacked_nodes or not self.is_shared) and self.outlasts_job_leases(since):
-            self.excuse_leased_jobs(since, node.excuse)
+        if self.is_shared and time.time() - since > self.node_lease * 0.8:
+            node.excuse.discards = JOBS
+        elif not self.is_shared and self.outlasts_job_lease(since, self.peer_lease):
+            node.excuse.discards = LEASED
+        if self.lacked_nodes or not self.is_shared:
+            self.excuse_unrenewed_jobs(since, nodes=f"(?!{node.name}$){NODES}")
 
-    def excuse_leased_jobs(self, since, instead):
-        """Extends an event's excuse to the jobs in all places, without excusing any of them twice."""
-        instead.names = f"(?={SERVICES}){instead.names}"
-        self.excuse(JOBS, start=since)
+    def excuse_unrenewed_jobs(self, since, nodes=NODES):
+        """Holders kill the jobs whose leases they cannot renew, but keep the results of those that have finished."""
+        for place, lease in (WORKER, self.job_lease), (nodes, self.peer_lease):
+            if place and self.outlasts_job_lease(since, lease):
+                self.excuse(LEASED, place=place, start=since)
 
     def settle(self):
         """Waits until all members are back and see each other."""

@@ -15,6 +15,7 @@ from live_nodes import job, wait_for
 
 from . import ending, invariants, reports
 from .application import Application
+from .backlog import Backlog
 from .cases import CASES
 from .codebase import Codebase
 from .feature import for_all
@@ -35,8 +36,10 @@ class Gate:
 
 
 class Work:
-    # A small job takes two of a node's three GPUs, so each node runs one.
-    config = {"jobs": {"slots": 16, "resources": {"cpus": 16, "gpus": 3, "licenses": 2, "devices": 2}}}
+    # A small job takes two of a node's three GPUs, so each node runs one. The same holds for seats and docks.
+    config = {
+        "jobs": {"slots": 16, "resources": {"cpus": 16, "gpus": 3, "licenses": 2, "devices": 2, "seats": 1, "docks": 1}}
+    }
     is_confined = True
 
     def __init__(self, scene):
@@ -46,7 +49,7 @@ class Work:
         self.history, self.observer = scene.history, Observer(scene)
         self.streams = Streams(scene, self.app, self.script())
         self.numbers, self.gates = itertools.count(), []
-        self.runners = ["own", "default", "remote", "spread"]
+        self.runners = ["own", "default", "remote", "spread", "once"]
         # It holds the long jobs of the cases, which are not replaced once they have ended.
         self.first_gate = self.gate("cases")
         self.application = Application(self)
@@ -59,6 +62,7 @@ class Work:
         scene.cluster.runner("remote", first, concurrency=8, workers="remote")
         scene.cluster.runner("spread", first, concurrency=8, workers="cluster")
         scene.cluster.runner("default", first, max_resources={"gpus": 3})
+        scene.cluster.runner("once", first, concurrency=8, workers="cluster", on_node_loss="fail")
         scene.cluster.start_worker("worker", "remote", "--concurrency", "8")
         self.observer.start()
         steps = {
@@ -108,6 +112,8 @@ class Work:
         if gate:
             wait = f"flock -s {'-w 2' if prints else ''} {gate.path} true"
             lines += [f"until {wait}; do {'n=$((n + 1)); echo $n' if prints else ':'}; done"]
+        # The end is in the ledger a moment before the job exits, and a signal may still interrupt it then.
+        lines += [] if ignores_signals else ["trap './record signal; exit 1' TERM"]
         return "; ".join([*lines, "echo end $n", "./record end"])
 
     def submit(self, name, runner, gate=None, prints=False, ignores_signals=False, **options):
@@ -145,8 +151,8 @@ class Work:
 
     def before_events(self):
         """Submits new long jobs if the last ones have ended, and waits until each kind of holder has one."""
-        scene = self.scene
-        if not self.gates or scene.loses_jobs:
+        scene, is_new = self.scene, not self.gates or self.scene.loses_jobs
+        if is_new:
             self.end_round()
             self.holders = len(scene.cluster.nodes)
             number = next(self.numbers)
@@ -155,6 +161,7 @@ class Work:
                 self.submit(f"{runner}-{number}-{int(prints)}", runner, gate, prints)
             for index in range(self.holders):
                 self.submit(f"small-{number}-{index}", "default", gate, prints=index == 1, resources={"gpus": 2})
+                self.submit(f"once-{number}-{index}", "once", gate, resources={"seats": 1})
             self.submit(f"large-{number}", "default", resources={"gpus": 3})
             self.submit(f"small-{number}-behind", "default", resources={"gpus": 2})
         name = f"brief-{next(self.numbers)}"
@@ -167,7 +174,7 @@ class Work:
             jobs = scene.call("jobs.query", status="running", fields=["status"], limit=1000)["jobs"]
             return Counter(job["id"].partition("-")[0] for job in jobs)
 
-        wanted = Counter(own=2, remote=2, brief=1, small=min(nodes, self.holders))
+        wanted = Counter(own=2, remote=2, brief=1, small=min(nodes, self.holders), once=nodes if is_new else 0)
         wait_for(lambda: f"running jobs: {running()}", lambda: running() >= wanted, scene.patience)
 
     def before_files_vanish(self):
@@ -186,6 +193,16 @@ class Work:
     def busy_peer(self, owner):
         """Returns a node that runs a job for the owner. It is not the last one, which clients call."""
         return next(node for node in self.scene.cluster.nodes if node is not owner)
+
+    def queue_backlog(self, owner):
+        return Backlog(self, owner, f"backlog{next(self.numbers)}")
+
+    def finish_jobs(self):
+        """Lets the long jobs of this round run to their ends, whether or not anyone can take their results."""
+        rounds = ("own-", "remote-", "small-", "once-")
+        names = [name for name in list(self.history.submissions) if name.startswith(rounds) and self.is_running(name)]
+        self.end_round()
+        wait_for("the long jobs to exit", lambda: not any(map(self.is_running, names)), self.scene.patience)
 
     def end_running_jobs(self):
         self.first_gate.open()
@@ -211,6 +228,8 @@ class Work:
 
     def during(self, event):
         """A fault lasts until it is reported and the work goes on without a repair."""
+        if event.is_timed:
+            return
         self.await_reports()
         if event.lasts or event.is_outage or self.scene.broken:
             self.await_progress()
