@@ -85,9 +85,9 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{ include "hero.seconds" (dict "path" "killGraceSeconds" "value" .Values.killGraceSeconds "maximum" 3600) }}
 {{- end }}
 
-{{/* The node lease, or 6 if none is set. A variable overrides the file, as it does for the node. */}}
+{{/* The node lease, with the node's default. A variable overrides the file, as it does for the node. */}}
 {{- define "hero.leaseSeconds" -}}
-{{- $lease := dict "path" "config.store.postgres.lease_seconds" "value" (((.Values.config.store).postgres).lease_seconds | default 6) }}
+{{- $lease := dict "path" "config.store.postgres.lease_seconds" "value" (((.Values.config.store).postgres).lease_seconds | default 120) }}
 {{- range .Values.env }}
   {{- if and (eq (toString .name) "HERO_STORE_POSTGRES_LEASE_SECONDS") .value }}{{ $lease = dict "path" .name "value" .value }}{{ end }}
 {{- end }}

@@ -82,7 +82,6 @@ spec:
             periodSeconds: 3
             timeoutSeconds: 3
             # In a database outage no pod is ready, yet workers must reach one for as long as the node lease lasts.
-            # The default lease is too short for that to matter, so two probes suffice.
             failureThreshold: {{ divf (include "hero.leaseSeconds" .) 3 | ceil | int | max 1 }}
           lifecycle:
             # Lets the service stop sending new connections. SIGTERM then drains the node.
