@@ -34,7 +34,8 @@ class BrokenLink(Event):
 
     title, needs_network, fewest_nodes = "Broken link", True, 3
     may_fail_restarts = isolates_node = is_silent = True
-    absent_voters = 1
+    # Calls across the link may fail for over a minute.
+    absent_voters, problems = 1, ("runner_unavailable",)
 
     def prepare(self):
         super().prepare()
