@@ -18,7 +18,7 @@ class Group:
         self._starts.touch()
         fcntl.flock(self._gate, fcntl.LOCK_EX)
 
-    def submit(self, node: Node, **fields: str) -> None:
+    def submit(self, node: Node, **fields: object) -> None:
         payload = f"echo $HERO_JOB_ID >>{self._starts}; flock -s {self._gate.name} echo $HERO_JOB_ID"
         jobs = [job(name, "shell", payload) | {"timeout": 86400} | fields for name in self.ids]
         node.rpc("jobs.submit", {"jobs": jobs})

@@ -1,4 +1,4 @@
-"""What ordinary trouble costs a busy cluster on PostgreSQL with a long node lease."""
+"""What ordinary trouble costs a busy cluster on PostgreSQL."""
 
 import argparse
 import contextlib

@@ -58,12 +58,13 @@ def adopt(cluster, count):
 
 
 def hang(cluster):
-    near, far = cluster.nodes
+    # Of two nodes, only the first is a majority by itself.
+    far, near = cluster.nodes
     far.rpc(*registration("r"))
     environment = {
         **os.environ,
         "HERO_SECRET": SECRET,
-        "HERO_ENDPOINTS": ",".join(f"{node.host.address}:{node.port}" for node in cluster.nodes),
+        "HERO_ENDPOINTS": ",".join(f"{node.host.address}:{node.port}" for node in (near, far)),
     }
 
     def command(*words):

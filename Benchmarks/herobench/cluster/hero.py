@@ -19,10 +19,10 @@ def key_setting(binary, home):
 class Cluster:
     """Nodes that know each other. The first two are the seeds. `slots` has each node's `jobs.slots`."""
 
-    def __init__(self, binary, home, hosts, stack, runners=(), slots=(), resources=None):
+    def __init__(self, binary, home, hosts, stack, runners=(), slots=(), resources=None, store=None):
         self.binary, self.nodes = binary, []
         self._stack, self._runners, self._slots = stack, list(runners), slots
-        self._resources = resources
+        self._resources, self._store = resources, store
         endpoints = [f"{host.address}:{free_port()}" for host in hosts]
         self.settings = {"name": "benchmark", "keys": key_setting(binary, home), "seeds": endpoints[:2]}
         for host, endpoint in zip(hosts, endpoints):
@@ -39,6 +39,8 @@ class Cluster:
             "auth": {"admin_secrets": [SECRET], "open_methods": True},
             "runners": self._runners,
         }
+        if self._store:
+            settings["store"] = self._store
         if self._slots:
             settings["jobs"] = {"slots": self._slots[len(self.nodes)]}
         if self._resources:

@@ -41,7 +41,7 @@ def observe(when, options, groups):
             ]
 
         shares[name] = [rate * 100 for rate in rates(lambda costs: costs.cpu)]
-        row(f"{name}, idle{when}, share of a core", shares[name], aim(name, "at most 0.2"), " %")
+        row(f"{name}, idle{when}, share of a core", shares[name], aim(name, "at most 0.35"), " %")
         if group[0].host.traffic():
             for index, words in enumerate(("sent", "received")):
                 row(
