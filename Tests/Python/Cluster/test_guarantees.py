@@ -13,11 +13,11 @@ ONLY_IN_LONG_RUN = {
     "sqlite": "broken-link drain full-restart hung-disk move rolling-restart slow-starts".split()
     + "blip firewall partition peer-restart".split(),
     "postgres": "broken-link drain failover hung-disk join long-absence restart restart-in-place".split()
-    + "blip outage-restart".split(),
+    + "blip firewall outage-restart".split(),
 }
 # These meet the workload of the pairs instead, which also checks their reports and pauses.
 ALONE = [
-    *(f"postgres/patient/{name}" for name in ("failover", "lossy-failover", "broken-link", "outage-restart")),
+    *(f"postgres/patient/{name}" for name in ("failover", "lossy-failover", "broken-link", "outage-restart,firewall")),
     "sqlite/patient/peer-restart",
     "sqlite/patient-lan/blip,firewall",
     "sqlite/patient-lan/partition",
