@@ -167,19 +167,19 @@ groups:
           summary: The jobs of a runner or task keep failing
           runbook: docs/operations/troubleshooting.md#a-job-fails-or-does-not-end
       - alert: HeroCriticalProblem
-        expr: max by (job, kind, subject) (hero_problem{kind=~"address_shared|commits_lost|runner_unavailable|state_unreadable"})
+        expr: max by (job, kind, subject) (hero_problem{kind=~"address_shared|commits_lost|no_majority|runner_unavailable|state_unreadable|transfer_failing"})
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: A runner is unavailable, stored state is lost or unreadable, or two nodes share an address
+          summary: A runner is unavailable or its jobs cannot move, a node has no majority, stored state is lost or unreadable, or two nodes share an address
           runbook: docs/operations/troubleshooting.md#other-problems
       - alert: HeroOtherProblem
         # Every kind without a rule of its own, including those of later releases.
         expr: >-
           max by (job, kind, subject) (hero_problem{
-            kind!~"node_(down|alone|unhealthy|fails_jobs)|address_shared|state_unreadable",
+            kind!~"node_(down|alone|unhealthy|fails_jobs)|address_shared|no_majority|state_unreadable",
             kind!~"database_unavailable|commits_lost|disk_low|connections_low|lease_too_short",
-            kind!~"queue_unserved|runner_unavailable|job_(starving|stuck)|jobs_failing|results_held|dependency_missing",
+            kind!~"queue_unserved|runner_unavailable|transfer_failing|job_(starving|stuck)|jobs_failing|results_held|dependency_missing",
             kind!~"run_(lost|out_of_order)|schedule_(failing|slow|blocked|runs_failing)",
             kind!~"service_(access_lost|failing|halted|unplaced)"})
         for: 5m

@@ -38,6 +38,8 @@ extension ClusterNode {
     public var snapshotPath: String
     /// Lists the peers in a shared store; see `DirectorySearch`.
     package var directory: (@Sendable () async -> [String: Int64]?)?
+    /// Set after a restart in place.
+    package var keptMajority: Majority.Kept?
     var links = LinkLimits()
     /// How long a node may have no peer link before it releases the runners that peers could take over.
     public var isolationLimit = Duration.seconds(120)

@@ -28,7 +28,7 @@ extension ClusterNode {
     get async { await gossip?.membership.verdicts ?? Verdicts() }
   }
 
-  /// Makes all members forget a member that failed or left, now instead of after 72 hours. Waits up to a second for
+  /// Makes all members forget a member that failed or left. Waits up to a second for
   /// linked peers; offline members follow when they return.
   /// - Throws: `ForgetRefusal`.
   public func forget(_ peer: MemberName) async throws(ForgetRefusal) {

@@ -51,6 +51,8 @@ public actor ClusterNode {
   private var snapshots: SnapshotWriter?
   private var discovery: Discovery?
   package private(set) var membershipKeeper: MembershipKeeper?
+  private(set) var lifelines: Lifelines?
+  package private(set) var majorityKeeper: MajorityKeeper?
 
   /// Creates a node and reads its peer snapshot. Opens no sockets until `start`.
   /// - Parameters:
@@ -137,6 +139,9 @@ public actor ClusterNode {
     discovery = Discovery(context, identity, pushPull, snapshots)
     monitor = LinkMonitor(context)
     membershipKeeper = MembershipKeeper(context, snapshots)
+    lifelines = Lifelines(context, onExit: eventHandler { $0.peerExited($1) })
+    guard configuration.settings.keepsVoters, let records else { return }
+    majorityKeeper = MajorityKeeper(context, run: hello.profile.startedAt, pushPull, records)
   }
 
   /// Joins the cluster by a push-pull with a seed or a former peer. Returns on success, after `joinTimeout` or on
@@ -277,6 +282,7 @@ public actor ClusterNode {
     switch channel {
     case .invocation: await executeCall(message)
     case .pushPull: await pushPull?.respond(message) ?? []
+    case .majority: await majorityKeeper?.respond(message) ?? []
     }
   }
 
@@ -288,6 +294,13 @@ public actor ClusterNode {
       logger.debug(
         "peer link", metadata: ["peer": "\(link.name)", "dialled": "\(link.isDialler)", "version": "\(link.version)"])
       if link.isDialler { tasks.start(on: pushPull) { await $0.runIfRestarted(link) } }
+      lifelines?.assumeIsolated {
+        $0.forgetExit(at: link.peer.profile.address)
+        $0.connect(link.name)
+      }
+      majorityKeeper?.assumeIsolated { $0.noteLink(to: link.peer) }
+    case .lifeline(let stream, let peer):
+      if let lifelines { lifelines.assumeIsolated { $0.add(stream, to: peer) } } else { stream.reset() }
     case .down(let peer, let end):
       guard !isClosed else { return }
       // A member that has left may be in the middle of another handshake when it exits.
@@ -341,6 +354,7 @@ public actor ClusterNode {
         ])
     case .recorded(let record):
       records?.assumeIsolated { $0.learned(record) }
+      if record.kind == .voter { majorityKeeper?.assumeIsolated { $0.scheduleReview() } }
       if record.narrowing(configuration.protocols) != configuration.protocols {
         tasks.start(on: self) { await $0.applyProtocolFloor(record) }
       }
@@ -371,13 +385,20 @@ public actor ClusterNode {
     // Close gracefully: the member may still have to respond to calls in flight.
     case .left: links?.assumeIsolated { $0.retire(member.name) }
     }
+    majorityKeeper?.assumeIsolated { $0.memberChanged(member) }
     onEvent(.member(member))
     membershipKeeper?.changes.signal()
     snapshots?.assumeIsolated { $0.schedule() }
   }
 
+  private func peerExited(_ peer: Hello) {
+    majorityKeeper?.assumeIsolated { $0.noteExit(of: peer) }
+    perform { $0.noteExit(of: peer.name, run: peer.profile.startedAt, at: $1) }
+  }
+
   private func memberForgotten(_ peer: MemberName) {
     logger.notice("member forgotten", metadata: ["member": "\(peer)"])
+    majorityKeeper?.assumeIsolated { $0.scheduleReview() }
     membershipKeeper?.changes.signal()
     tasks.start(on: self) { node in
       // Emit a member event so that observers refresh their member lists.
@@ -424,6 +445,7 @@ public actor ClusterNode {
   /// Announces a graceful leave, so that peers do not report this node as failed.
   public func leave() async {
     guard let gossip, !isClosed else { return }
+    await majorityKeeper?.leave()
     await gossip.perform { $0.leave(at: $1) }
     await pushOwnState()
   }
@@ -431,6 +453,7 @@ public actor ClusterNode {
   /// Leaves, and makes the peers forget this node.
   package func leaveForGood() async {
     guard let gossip, !isClosed else { return }
+    await majorityKeeper?.leaveForGood()
     await gossip.perform { $0.leave(at: $1) }
     let swim = await gossip.membership
     guard let (subject, body) = swim.makeForgetRecord(name) else { return }
@@ -462,6 +485,7 @@ public actor ClusterNode {
 
   private func closeParts() async {
     await links?.close()
+    await lifelines?.close()
     await gossip?.close()
     await tasks.wait()
   }

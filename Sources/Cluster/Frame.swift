@@ -141,4 +141,6 @@ public enum LinkChannel: UInt8, Sendable {
   case invocation = 1
   /// A push or push-pull of membership state.
   case pushPull = 2
+  /// A `MajorityMessage`.
+  case majority = 3
 }

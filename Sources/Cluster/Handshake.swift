@@ -26,6 +26,7 @@ actor Handshake {
   private let hello: Hello
   private let security: LinkSecurity
   private var buffer: [UInt8] = []
+  private var isLifeline: Bool
   /// Set between the peer's hello and its key proof.
   private var unproven: (peer: Hello, certificate: PeerCertificate, proof: KeyProof)?
   private let result: Promise<Result<Outcome, LinkRefusal>>
@@ -35,6 +36,7 @@ actor Handshake {
     self.role = role
     self.hello = hello
     self.security = security
+    isLifeline = hello.isLifeline
     self.loop = loop
     stream = role == .dialler ? security.dialling(tcp) : security.listening(tcp)
     result = Promise(on: loop)
@@ -79,6 +81,7 @@ actor Handshake {
     do throws(MalformedWire) {
       // Bytes after the hello stay in the buffer; they belong to frames.
       guard result.current == nil, let peer = try Hello.take(from: &buffer) else { return }
+      isLifeline = isLifeline || peer.isLifeline
       guard let credential = security.credential(of: stream) else { return end(.failure(.notOfThisCluster)) }
       if let refusal = security.refusal(of: credential, by: peer.name) { return end(.failure(refusal)) }
       if role == .listener { stream.write(hello.framed) }
@@ -109,6 +112,8 @@ actor Handshake {
   private func end(_ result: Result<Outcome, LinkRefusal>) {
     guard self.result.resolve(result) else { return }
     if case .failure = result {
+      // The other end may take the lifeline for established.
+      if isLifeline { stream.reset() }
       stream.close()
       // A failed TLS handshake does not close the TCP connection by itself.
       tcp.close()

@@ -10,6 +10,8 @@ public struct Hello: Hashable, Sendable, WireValue {
   public var instance: UInt64
   /// How far the sender has got in joining, which decides name conflicts.
   public var standing: Standing
+  /// Whether the dialler wants a lifeline instead of a link. Such a hello does not transmit its standing.
+  var isLifeline = false
 
   /// A node's progress in joining. Of two nodes with the same name, the one with the higher value stops.
   public enum Standing: UInt8, Sendable, Comparable {
@@ -43,7 +45,7 @@ public struct Hello: Hashable, Sendable, WireValue {
     return theirs.overlaps(ours) ? nil : .protocolVersions(theirs: theirs, ours: ours)
   }
 
-  /// On the wire, the standing occupies the top two bits of `profile.startedAt`.
+  /// On the wire, the standing occupies the top two bits of `profile.startedAt`; 3 marks a lifeline.
   private static let standingShift: UInt64 = 62
   private static let timeMask: UInt64 = 1 << standingShift - 1
 
@@ -51,7 +53,8 @@ public struct Hello: Hashable, Sendable, WireValue {
     writer.addInteger(profile.protocols.lowerBound)
     writer.addInteger(profile.protocols.upperBound)
     writer.addInteger(instance)
-    writer.addInteger(profile.startedAt & Self.timeMask | UInt64(standing.rawValue) << Self.standingShift)
+    writer.addInteger(
+      profile.startedAt & Self.timeMask | UInt64(isLifeline ? 3 : standing.rawValue) << Self.standingShift)
     for text in [name.rawValue, profile.address.rawValue, profile.api, profile.zone, profile.version] {
       writer.add(text)
     }
@@ -63,10 +66,8 @@ public struct Hello: Hashable, Sendable, WireValue {
     guard low <= high else { throw MalformedWire("an empty range of versions") }
     instance = try reader.integer()
     let started: UInt64 = try reader.integer()
-    guard let standing = Standing(rawValue: UInt8(started >> Self.standingShift)) else {
-      throw MalformedWire("no such standing")
-    }
-    self.standing = standing
+    let stated = Standing(rawValue: UInt8(started >> Self.standingShift))
+    (standing, isLifeline) = (stated ?? .member, stated == nil)
     let name: String = try reader.value()
     let address: String = try reader.value()
     guard (1...128).contains(name.utf8.count), (1...64).contains(address.utf8.count) else {

@@ -1,5 +1,6 @@
 import EventLoop
 import Gossip
+import TLS
 
 /// Dials and accepts connections, and turns those that pass the handshake into links.
 actor LinkConnector {
@@ -10,6 +11,7 @@ actor LinkConnector {
     /// A new link, to be started with the bytes that arrived with the handshake.
     case established(PeerLink, rest: [UInt8])
     case ended(PeerLink, PeerLink.End)
+    case lifeline(TLSStream, Hello)
     case refused(LinkRefusal, from: String)
   }
 
@@ -114,6 +116,20 @@ actor LinkConnector {
     }
   }
 
+  /// Tries once to open a lifeline, which then arrives as an event.
+  func dialLifeline(to address: MemberAddress) async {
+    guard let target = try? SocketAddress(parsing: address.rawValue),
+      !isClosed
+    else { return }
+    var own = hello
+    own.isLifeline = true
+    // The handshake stays inside, since a timeout that crosses the connection would drop its stream.
+    await loop.withTimeout(limits.handshakeTimeout) { [own, loop, security] in
+      guard let stream = try? await TCPStream.connect(to: target, on: loop) else { return }
+      _ = await self.shakeHands(Handshake(stream, .dialler, own, security, on: loop), isDialler: true, isLifeline: true)
+    }
+  }
+
   // MARK: Listening
 
   func listen(on address: SocketAddress) throws(UVError) -> SocketAddress {
@@ -145,14 +161,22 @@ actor LinkConnector {
     if case .failure(let refusal) = result { report(refusal, address) }
   }
 
-  private func shakeHands(_ handshake: Handshake, isDialler: Bool) async -> Result<PeerLink, LinkRefusal> {
+  /// - Returns: `closed` for a lifeline, which is no link.
+  private func shakeHands(_ handshake: Handshake, isDialler: Bool, isLifeline: Bool = false) async -> Result<
+    PeerLink, LinkRefusal
+  > {
     switch await handshake.run(within: limits.handshakeTimeout) {
     case .failure(let refusal): return .failure(refusal)
     case .success(let outcome):
+      let isLifeline = isLifeline || outcome.peer.isLifeline
       // Check the credential again: the keyring may have changed during the handshake.
       if let refusal = security.refusal(of: outcome.credential, by: outcome.peer.name) ?? refusal(of: outcome.peer) {
-        handshake.stream.close()
+        if isLifeline { handshake.stream.reset() } else { handshake.stream.close() }
         return .failure(refusal)
+      }
+      if isLifeline {
+        onEvent(.lifeline(handshake.stream, outcome.peer))
+        return .failure(.closed)
       }
       let version = min(outcome.peer.profile.protocols.upperBound, hello.profile.protocols.upperBound)
       let link = PeerLink(

@@ -1,5 +1,6 @@
 import EventLoop
 import Gossip
+import TLS
 
 /// A node's links to all its peers, normally one per peer.
 ///
@@ -13,6 +14,7 @@ actor PeerLinks {
     case up(PeerLink)
     /// A link ended, and no usable link to that peer remains.
     case down(MemberName, PeerLink.End)
+    case lifeline(TLSStream, Hello)
     /// A handshake failed, for example on authentication or protocol versions.
     case refused(LinkRefusal, from: String)
   }
@@ -130,6 +132,7 @@ actor PeerLinks {
     switch event {
     case .established(let link, let rest): register(link, rest)
     case .ended(let link, let end): ended(link, end)
+    case .lifeline(let stream, let peer): onEvent(.lifeline(stream, peer))
     case .refused(let refusal, let address): onEvent(.refused(refusal, from: address))
     }
   }

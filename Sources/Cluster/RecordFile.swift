@@ -159,4 +159,21 @@ public struct RecordsUnreadable: Error, Hashable, Sendable {
 public struct RecordsUnwritable: Error, Hashable, Sendable {
   /// What went wrong, for the operator: an I/O error, too many records, or an existing record that takes precedence.
   public let reason: String
+  /// Set if a majority was missing. `isInEffect` tells whether the reachable nodes have the change all the same.
+  package var minority: Minority?
+
+  package struct Minority: Hashable, Sendable {
+    package let missing: [MemberName]
+    package let isInEffect: Bool
+  }
+}
+
+extension RecordsUnwritable {
+  init(_ shortfall: NoMajority, isInEffect: Bool) {
+    let names = shortfall.missing.map(\.rawValue).joined(separator: ", ")
+    self.init(
+      reason: "this node has no majority without \(names)"
+        + (isInEffect ? "; it is in effect on the reachable nodes" : ""),
+      minority: Minority(missing: shortfall.missing, isInEffect: isInEffect))
+  }
 }

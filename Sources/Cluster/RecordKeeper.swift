@@ -30,6 +30,8 @@ public actor RecordKeeper {
   private var withoutDatabase: RecordMap?
   private var setAside: [Record] = []
   private weak var cluster: ClusterNode?
+  /// The kinds that change only with a majority, where the cluster has voters.
+  private var guardedKinds: Set<RecordKind> = []
   /// Changes so far, and how many of them are on the disk.
   private var changeCount: UInt64 = 0
   private var writtenCount: UInt64 = 0
@@ -127,7 +129,9 @@ public actor RecordKeeper {
     _ decide: @Sendable (Record.Subject, Record?, RecordMap) throws(Refusal) -> Change?
   ) async throws(RecordsUnwritable) -> Result<[Record], Refusal> {
     guard let database, subjects.contains(where: { database.holds($0.kind) }) else {
-      return try await changeOnDisk(each: subjects, decide)
+      guard subjects.contains(where: { guardedKinds.contains($0.kind) }), let voters = await cluster?.majorityKeeper
+      else { return try await changeOnDisk(each: subjects, decide) }
+      return try await change(subjects, with: voters, decide)
     }
     precondition(subjects.allSatisfy { database.holds($0.kind) }, "a batch mixes shared and local kinds")
     return try await change(subjects, in: database, decide)
@@ -142,14 +146,15 @@ public actor RecordKeeper {
     let known = map[subject]
     let record = nextVersion(subject, body ?? tombstone, isRemoved: body == nil)
     guard (known?.isRemoved == true ? nil : known) == expected, merge(record) else { return }
-    if hasOverdueWrite { scheduleWrite() } else { await writeUnlessOverdue() }
+    await writeUnlessOverdue(after: .seconds(5))
     await announce([record])
   }
 
   /// The alert about a hung disk is a record too.
-  private func writeUnlessOverdue() async {
+  func writeUnlessOverdue(after time: Duration) async {
+    if hasOverdueWrite { return scheduleWrite() }
     let isInTime = Promise<Bool>(on: loop)
-    let limit = DelayedTask(after: .seconds(5), on: loop) { isInTime.resolve(false) }
+    let limit = DelayedTask(after: time, on: loop) { isInTime.resolve(false) }
     defer { limit.cancel() }
     Task(executorPreference: loop) {
       do throws(RecordsUnwritable) { try await self.write() } catch { await self.scheduleWrite() }
@@ -237,6 +242,29 @@ public actor RecordKeeper {
       kind: subject.kind, name: subject.name,
       version: max(date(), (map[subject]?.version ?? 0) + 1, map.cutoffs[subject.kind] ?? 0),
       author: author, isRemoved: isRemoved, body: body)
+  }
+
+  // MARK: Majorities
+
+  package func requireMajority(for kinds: Set<RecordKind>) { guardedKinds = kinds }
+
+  private func change<Refusal: Error>(
+    _ subjects: [Record.Subject], with voters: MajorityKeeper,
+    _ decide: @Sendable (Record.Subject, Record?, RecordMap) throws(Refusal) -> Change?
+  ) async throws(RecordsUnwritable) -> Result<[Record], Refusal> {
+    do throws(NoMajority) { try await voters.refresh(subjects) } catch {
+      // A key must be revocable on a node that is cut off, and a removal carries no outdated contents.
+      guard case .success(let records) = try nextVersions(subjects, decide), !records.isEmpty,
+        records.allSatisfy(\.isRemoved)
+      else { throw RecordsUnwritable(error, isInEffect: false) }
+    }
+    let decision = try await changeOnDisk(each: subjects, decide)
+    guard case .success = decision else { return decision }
+    // An earlier call may have made the same change, and failed to replicate it.
+    do throws(NoMajority) { try await voters.replicate(subjects.compactMap { map[$0] }) } catch {
+      throw RecordsUnwritable(error, isInEffect: true)
+    }
+    return decision
   }
 
   // MARK: Quotas

@@ -90,13 +90,18 @@ public final class TCPStream: ByteStream, @unchecked Sendable {
     isClosed ? nil : SocketAddress { uv_tcp_getsockname(pointer(), $0, $1) }
   }
 
-  /// Closes at once with a reset (socket(7), `SO_LINGER` 0); what is queued is lost.
+  /// Closes at once with a reset; what is queued is lost.
   public override func reset() {
+    setResetsOnClose(true)
+    close()
+  }
+
+  /// Whether closing resets the connection (socket(7), `SO_LINGER` 0), also if the kernel does so for a dead process.
+  package func setResetsOnClose(_ resets: Bool) {
     loop.preconditionCurrent()
-    var linger = linger(l_onoff: 1, l_linger: 0)
+    var linger = linger(l_onoff: resets ? 1 : 0, l_linger: 0)
     if let descriptor = fileDescriptor {
       setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &linger, socklen_t(MemoryLayout.size(ofValue: linger)))
     }
-    close()
   }
 }

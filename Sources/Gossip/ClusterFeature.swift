@@ -11,6 +11,12 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
 
   /// The defaults that are written into new jobs and definitions, and that 0.6.0 would ignore.
   package static let newDefaults = ClusterFeature(10, "the set of defaults of 0.7.0")
+  /// A receiver can decline single jobs of a transfer.
+  package static let declinedOffers = ClusterFeature(10, "leaving a job behind in a transfer")
+  /// Lifelines, and the call that lists the leases in a node's spool.
+  package static let lifelines = ClusterFeature(10, "the proof of a crash")
+  /// Voters, their node leases, and the lists of each other's names.
+  package static let majority = ClusterFeature(10, "acting with a majority")
 }
 
 extension MemberProfile {

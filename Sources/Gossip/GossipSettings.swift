@@ -46,6 +46,10 @@ public struct GossipSettings: Hashable, Sendable {
   public var pushPullInterval: Duration
   /// Members that are gone are forgotten after this time.
   public var reapAfter: Duration
+  /// With a store for each node: for how long a majority must not have heard from a node before its work is taken over.
+  package var nodeLease = Duration.seconds(20)
+  /// Whether the members that are `Voters` outlast `reapAfter`.
+  package var keepsVoters = false
 
   /// One data centre.
   public static let lan = GossipSettings(
@@ -68,6 +72,7 @@ public struct GossipSettings: Hashable, Sendable {
     settings.gossipToTheDead = .seconds(60)
     settings.suspicionMultiplier = 6
     settings.pushPullInterval = .seconds(60)
+    settings.nodeLease = .seconds(60)
     return settings
   }()
 

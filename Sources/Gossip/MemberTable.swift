@@ -81,8 +81,8 @@ struct MemberTable: Sendable {
 
   /// Removes the members that departed before `time`.
   /// - Returns: their names.
-  mutating func reap(before time: Duration) -> [MemberName] {
-    let old = gone.filter { entries[$0]!.since < time }
+  mutating func reap(before time: Duration, except isKept: (MemberName) -> Bool = { _ in false }) -> [MemberName] {
+    let old = gone.filter { entries[$0]!.since < time && !isKept($0) }
     guard !old.isEmpty else { return [] }
     let names = Set(old)
     gone.removeAll(where: names.contains)

@@ -80,7 +80,9 @@ struct ProtocolContext: Sendable {
 
   /// Removes members that departed more than `reapAfter` ago.
   /// - Returns: their names.
-  mutating func reapMembers() -> [MemberName] { members.reap(before: now - settings.reapAfter) }
+  mutating func reapMembers(except isKept: (MemberName) -> Bool) -> [MemberName] {
+    members.reap(before: now - settings.reapAfter, except: isKept)
+  }
 
   mutating func noteChange() { lastChange = now }
 

@@ -23,12 +23,14 @@ public enum Rendezvous {
 
 /// A hash that is the same on every machine and in every version: FNV-1a with the SplitMix64 finalizer, since FNV alone
 /// gives similar strings similar high bits.
-struct StableHash {
+package struct StableHash {
   private var state: UInt64 = 0xCBF2_9CE4_8422_2325
 
-  mutating func add(_ bytes: some Sequence<UInt8>) {
+  package init() {}
+
+  package mutating func add(_ bytes: some Sequence<UInt8>) {
     for byte in bytes { state = (state ^ UInt64(byte)) &* 0x100_0000_01B3 }
   }
 
-  var value: UInt64 { SeededGenerator.mix(state) }
+  package var value: UInt64 { SeededGenerator.mix(state) }
 }

@@ -16,7 +16,10 @@ extension SWIM {
     // Nothing expires while all members are down. A cluster that kept running has dropped its old tombstones, though,
     // so a state that is older than those could bring back what they removed.
     let elapsed = claims.isEmpty ? 0 : UInt32(clamping: downtime.components.seconds)
-    if settings.isTooOldToLearn(age: elapsed) { return [] }
+    var saved = saved
+    if settings.isTooOldToLearn(age: elapsed) {
+      saved = MembershipState(updates: saved.updates.filter { isKept($0.name) })
+    }
     func aged(_ age: UInt32) -> UInt32 { UInt32(clamping: UInt64(age) + UInt64(elapsed)) }
     let owners = Set(saved.claims.filter { $0.state != .removed }.map(\.owner))
     var restored = MembershipState()

@@ -159,7 +159,8 @@ public struct SWIM: Sendable {
     }
     if context.now >= nextPushPull {
       antiEntropy.pushPull(&context)
-      for name in context.reapMembers() { detector.forget(name) }
+      let voters = settings.keepsVoters ? facts.records.voters.states : [:]
+      for name in context.reapMembers(except: { voters[$0] != nil }) { detector.forget(name) }
       facts.reap(context)
       nextPushPull = context.now + settings.pushPullInterval(members: present)
     }
@@ -232,6 +233,18 @@ public struct SWIM: Sendable {
   public mutating func linkLost(_ target: MemberName, at time: Duration) -> [Directive] {
     proceed(to: time)
     detector.linkLost(target, &context)
+    return context.takeDirectives()
+  }
+
+  /// Declares a member failed whose process has certainly exited.
+  /// - Parameter run: that process's `MemberProfile.startedAt`.
+  package mutating func noteExit(of target: MemberName, run: UInt64, at time: Duration) -> [Directive] {
+    proceed(to: time)
+    if let member = self[target], member.isPresent, member.profile.startedAt == run,
+      let update = context.accusation(.failed, of: target)
+    {
+      apply(update)
+    }
     return context.takeDirectives()
   }
 
@@ -323,7 +336,9 @@ public struct SWIM: Sendable {
       }
       guard update.overrides(known) else { return }
     } else {
-      guard !settings.isTooOldToLearn(age: update.age), !isForgotten(update.name, update.incarnation) else { return }
+      guard !settings.isTooOldToLearn(age: update.age) || isKept(update.name),
+        !isForgotten(update.name, update.incarnation)
+      else { return }
     }
     let member = context.learn(update)
     context.verdicts.count(member, from: known)
@@ -383,6 +398,9 @@ public struct SWIM: Sendable {
   private func isForgotten(_ name: MemberName, _ incarnation: Incarnation) -> Bool {
     facts.records.forgottenIncarnation(of: name).map { $0.rawValue <= highestCounter && incarnation <= $0 } ?? false
   }
+
+  /// Whether a member stays known however long it is gone.
+  func isKept(_ name: MemberName) -> Bool { settings.keepsVoters && facts.records.isVoter(name) }
 
   private mutating func dropIfForgotten(_ member: Member) {
     guard !member.isPresent, isForgotten(member.name, member.incarnation) else { return }

@@ -73,20 +73,39 @@ package struct LocalFiles: NodeComponent {
     return nil
   }
 
+  /// Leaves no chunks behind if the set turns out to be damaged.
   private func copy(_ set: FileSet, from peer: NodeName) async throws(SupervisorError) {
-    try await using { store in
-      let missing = try await store.commit(set)
-      if missing.isEmpty { return }
-      for batch in set.files.places.once(missing).batches {
+    let missing = try await using { try await $0.commit(set) }
+    if missing.isEmpty { return }
+    let places = set.files.places.once(missing)
+    try await requireRoom(for: places.reduce(0) { $0 + $1.size })
+    var stored: [String] = []
+    do throws(SupervisorError) {
+      for batch in places.batches {
         let chunks = try await peers.ask(peer, "files of runner \(set.runner)") {
           try await $0.call(Calls.chunks, (batch.map(\.name), ofSet: set.id))
-        }
-        try await store.put(chunks.map(\.bytes), for: set.runner)
+        }.map(\.bytes)
+        let names = await SideThreads.files.run { chunks.map(Chunk.name) }
+        guard names == batch.map(\.name) else { throw .files("its files are damaged on \(peer)") }
+        try await using { try await $0.put(chunks, for: set.runner) }
+        stored += names
       }
-      guard try await store.commit(set).isEmpty else {
-        throw JobStoreError.unavailable("files expired while they were copied")
-      }
+    } catch {
+      // After a broken link, the next try continues with them.
+      if !error.isUnreachable { try? await using { [stored] in try await $0.discard(stored, of: set.runner) } }
+      throw error
     }
+    guard try await using({ try await $0.commit(set) }).isEmpty else {
+      throw .store(.unavailable("files expired while they were copied"))
+    }
+  }
+
+  /// Files may take half of what is left, so that they never fill the disk.
+  private func requireRoom(for bytes: Int) async throws(SupervisorError) {
+    guard let free = core.disk.volume?.free, case let room = free + (await core.store.space().reusableBytes),
+      bytes > room / 2
+    else { return }
+    throw .files("its files have \(sizeText(bytes)), and \(node) has only \(sizeText(room)) free")
   }
 
   package func chunks(_ names: [String], ofSet id: String) async throws(SupervisorError) -> [WireBytes] {
@@ -102,7 +121,7 @@ package struct LocalFiles: NodeComponent {
 
   /// Returns the record with which a job that runs here has started.
   package func runningRecord(_ id: JobID) async -> JobRecord? {
-    if case .running(let record)? = await local.held.holder(of: id)?.running[id]?.phase { record } else { nil }
+    await local.held.holder(of: id)?.runningRecord(id)
   }
 
   package func state(of stored: JobRecord) async throws(SupervisorError) -> JobFileState {

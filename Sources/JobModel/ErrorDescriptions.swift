@@ -20,8 +20,17 @@ extension SupervisorError: CustomStringConvertible {
     case .outOfScope(let id): JobStoreError.notFound(id).description
     case .leaseOver(let id): "the lease of job \"\(id)\" has ended"
     case .duplicate(let id): "job \"\(id)\" has the same unique key"
+    case .noMajority(let nodes): "cannot reach \(Self.list(nodes)): \(Self.noMajorityReason)"
+    case .nameHeld(let id, let nodes): "cannot reach \(Self.list(nodes)): \(Self.heldNameReason(id))"
     case .store(let error): error.description
     }
+  }
+
+  package static let noMajorityReason =
+    "the reachable nodes are no majority; start the others, or run `cluster forget NODE --dead` for a machine that is off"
+
+  package static func heldNameReason(_ id: JobID) -> String {
+    "the id or unique key of job \"\(id)\" may be in use there; try again when the node is back, or forget it"
   }
 
   private static func list(_ names: [some Name]) -> String { names.map(\.rawValue).joined(separator: ", ") }

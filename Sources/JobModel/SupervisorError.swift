@@ -31,6 +31,10 @@ public enum SupervisorError: Error, Hashable, Sendable {
   case leaseOver(JobID)
   /// Another job of the runner has the same unique key.
   case duplicate(of: JobID)
+  /// Nothing was done, because the node lacks these voters for a majority.
+  case noMajority([NodeName])
+  /// One of these unreachable nodes may hold the job's id or unique key.
+  case nameHeld(JobID, by: [NodeName])
   /// The store refused.
   case store(JobStoreError)
 }
@@ -46,7 +50,17 @@ extension SupervisorError {
   /// Whether the same call may succeed later.
   package var isTransient: Bool {
     switch self {
-    case .store(.unavailable), .nodeNotReached, .callLost, .ownerUnreachable, .stopping, .joining, .moving: true
+    case .store(.unavailable), .nodeNotReached, .callLost, .ownerUnreachable, .stopping, .joining, .moving, .noMajority,
+      .nameHeld:
+      true
+    default: false
+    }
+  }
+
+  /// Whether the node could not be called, or was lost during the call.
+  package var isUnreachable: Bool {
+    switch self {
+    case .nodeNotReached, .callLost, .ownerUnreachable: true
     default: false
     }
   }

@@ -211,8 +211,24 @@ extension FileTables {
     let isOld = "touched_at < \(sql.now) - \(time.components.seconds)"
     try await delete(from: "file_sets", by: "id", where: "\(isOld) AND \(isUnused(except: code))", atOnce: 16)
     try await delete(from: "file_uploads", by: "hash", where: isOld, atOnce: 1000)
-    let lacksUses = ["uses", "uploads"].map { "NOT EXISTS (SELECT 1 FROM @file_\($0) WHERE hash = t.hash)" }
-    try await delete(from: "file_chunks", by: "hash", where: lacksUses.joined(separator: " AND "), atOnce: 32)
+    try await delete(from: "file_chunks", by: "hash", where: isUnusedChunk, atOnce: 32)
+  }
+
+  private var isUnusedChunk: String {
+    ["uses", "uploads"].map { "NOT EXISTS (SELECT 1 FROM @file_\($0) WHERE hash = t.hash)" }.joined(separator: " AND ")
+  }
+
+  package func discard(_ names: [String], of runner: RunnerName) async throws(JobStoreError) {
+    for start in stride(from: 0, to: names.count, by: 32) {
+      let part = FileStatement.Value.texts(Array(names[start...].prefix(32)))
+      var deletions = [
+        FileStatement(
+          "DELETE FROM @file_uploads WHERE hash IN (\(sql.list)) AND runner = $2", part, .text(runner.rawValue)),
+        FileStatement("DELETE FROM @file_chunks AS t WHERE hash IN (\(sql.list)) AND \(isUnusedChunk)", part),
+      ]
+      for index in deletions.indices { deletions[index].isDeletion = true }
+      try await change(deletions)
+    }
   }
 
   /// Searches on a reader, so that each transaction is short.

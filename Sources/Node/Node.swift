@@ -2,6 +2,7 @@ import Alerts
 import Cluster
 import EventLoop
 import Glibc
+import Gossip
 import HTTPServer
 import JSONRPC
 import Logging
@@ -56,6 +57,8 @@ package actor Node {
   private var restartsInPlace = false
   /// Set if the previous program has just completed a move of the store.
   private let afterMove: AfterMove?
+  /// The lease that a majority has granted the previous program.
+  private let keptMajority: Majority.Kept?
   /// The PostgreSQL server that the previous program used.
   private let databaseServer: String?
 
@@ -67,6 +70,8 @@ package actor Node {
     let logger = Logger(label: "node")
     var handover = try Handover.take()
     let (afterMove, server) = (AfterMove.take(), Reexecution.takeVariable(NodeStore.serverVariable))
+    let keptLease = Reexecution.takeVariable(InPlaceRestart.leaseVariable).flatMap { Majority.Kept(text: $0) }
+    let majority = handover == nil ? nil : keptLease ?? .fullLease(of: configuration.cluster.options.settings.nodeLease)
     let isOutputCut = Reexecution.takeVariable(OutputFile.cutVariable) != nil
     let program = handover.map { Reexecution(path: $0.program) } ?? .installed()
     do throws(FileBytes.Failure) { try DataDirectory.prepare(configuration.dataDirectory) } catch {
@@ -101,7 +106,9 @@ package actor Node {
       configuration.cluster.options.joinTimeout = min(configuration.cluster.options.joinTimeout, limit)
     }
     let loop = try EventLoop()
-    let node = Node(configuration, program, handover.take(), afterMove, server: server, loop: loop, logger: logger) {
+    let node = Node(
+      configuration, program, handover.take(), afterMove, server: server, majority: majority, loop: loop, logger: logger
+    ) {
       () throws(CommandFailure) in
       try program.check()
       try reload()
@@ -125,10 +132,10 @@ package actor Node {
 
   private init(
     _ configuration: NodeConfiguration, _ program: Reexecution, _ handover: Handover?, _ afterMove: AfterMove?,
-    server: String?, loop: EventLoop, logger: Logger,
+    server: String?, majority: Majority.Kept?, loop: EventLoop, logger: Logger,
     checkRestart: @escaping @Sendable () throws(CommandFailure) -> Void
   ) {
-    (self.afterMove, databaseServer) = (afterMove, server)
+    (self.afterMove, databaseServer, keptMajority) = (afterMove, server, majority)
     self.checkRestart = checkRestart
     self.program = program
     self.handover = handover
@@ -245,7 +252,7 @@ package actor Node {
         try await cluster.join(
           registry, system, records: records.keeper, store: store, api: url,
           isDrained: handover?.work.isDrained == true || afterMove?.isDrained == true,
-          mustStop: eventHandler { $0.mustStop($1) })
+          kept: keptMajority, mustStop: eventHandler { $0.mustStop($1) })
         if lifecycle?.phase == .open { await records.excludeOutdatedReleases() }
       }
       let scheduler = Scheduler(registry, records.schedules, records.keeper, logger: logger)
@@ -259,12 +266,14 @@ package actor Node {
         await server.setAccepting(false)
       }
       jobRoute.access.resolve(workers)
+      var hasSchedules = true
       if failure == nil {
         await alerts?.start()
         await webhooks?.deliverForOtherNodes()
-        await ConfiguredSchedules(registry, records.keeper, logger: logger).apply(configuration.schedules)
+        hasSchedules = await ConfiguredSchedules(registry, records.keeper, logger: logger).apply(
+          configuration.schedules)
         await scheduler.start()
-        await registry.leases.openSpool(at: "\(configuration.dataDirectory)/spool")
+        await registry.leases.startSpool()
         await registry.services.startServices(
           logs: ServiceLogs(directory: "\(configuration.dataDirectory)/services", loop: loop), records: records.keeper,
           workerAccess: workers)
@@ -280,8 +289,9 @@ package actor Node {
       let renewing = Task(executorPreference: loop) { await self.keepRenewing(renewal) }
       let absences = Task(executorPreference: loop) { await registry.membership.watchAbsences() }
       let runnerStops = Task(executorPreference: loop) { await api.completeRunnerStops() }
-      let listed = Task(executorPreference: loop) { [logger, schedules = configuration.schedules] in
-        await ConfiguredSchedules(registry, records.keeper, logger: logger).keepListed(schedules)
+      let listed = Task(executorPreference: loop) { [logger, hasSchedules, schedules = configuration.schedules] in
+        await ConfiguredSchedules(registry, records.keeper, logger: logger).keepListed(
+          schedules, areApplied: hasSchedules)
       }
       let upkeep = Task(executorPreference: loop) { [loop, logger] in
         var upkeep = RecordUpkeep(keeper: records.keeper)
@@ -345,6 +355,7 @@ package actor Node {
         catalog: records.catalog, schedules: records.schedules, labels: records.labels),
       configured: configuration.runners, preferences: configuration.preferredNodes, system: system)
     await registry.releases.load(records: records.keeper)
+    await registry.use(dataDirectory: configuration.dataDirectory)
     registry.local.failingJobs.inherit(records.alerts.openProblems + records.problems.openOfRunners, at: .now) { _ in
       false
     }
@@ -578,7 +589,11 @@ package actor Node {
     // that it neither announces a leave under that name nor transfers runners.
     // In a move of the store, all peers stop too, and each copies the jobs that it has.
     let isMoving = await moves?.isBound == true
-    if failure != nil || isMoving { await cluster?.node?.close() }
+    if failure != nil || isMoving {
+      // Its jobs may still be running.
+      await cluster?.node?.setProvesExit(false)
+      await cluster?.node?.close()
+    }
     let timeout = configuration.jobs.shutdownGrace
     logger.info("node stopping, waiting for running jobs", metadata: ["drain_seconds": "\(timeout / .seconds(1))"])
     await registry.shutDown(within: timeout)

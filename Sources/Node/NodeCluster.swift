@@ -46,15 +46,18 @@ actor NodeCluster {
   /// Opens the cluster's port and joins through the seeds.
   /// - Parameters:
   ///   - api: the API address to advertise.
+  ///   - kept: the lease from before a restart in place.
   ///   - mustStop: called on the loop, with the reason, if this node cannot remain a member.
   func join(
     _ registry: RunnerRegistry, _ system: ClusterSystem, records: RecordKeeper, store: NodeStore, api: String,
-    isDrained: Bool, mustStop: @escaping @Sendable (String) -> Void
+    isDrained: Bool, kept: Majority.Kept?, mustStop: @escaping @Sendable (String) -> Void
   ) async throws {
     let cluster: ClusterNode
     do {
+      var options = try await options(api: api, store: store)
+      options.keptMajority = kept
       cluster = try ClusterNode(
-        try await options(api: api, store: store), records: records, on: loop, logger: logger,
+        options, records: records, on: loop, logger: logger,
         // The invocation follows the message's one-byte header.
         server: { await system.carryOut($0, from: 1) },
         onEvent: { event in
@@ -106,6 +109,7 @@ actor NodeCluster {
       }
     }
     if case .postgres(let shared, _) = store { cluster.directory = { try? await shared.peerAddresses() } }
+    cluster.settings.keepsVoters = store.embedded != nil
     cluster.api = api
     cluster.version = Program.version
     return cluster

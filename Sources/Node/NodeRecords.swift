@@ -76,7 +76,9 @@ struct NodeRecords {
   /// - Throws: also if the data needs a newer release.
   func use(_ store: NodeStore) async throws(CommandFailure) {
     try Self.requireUnderstood(await keeper.records)
-    guard case .postgres(let database, _) = store else { return }
+    guard case .postgres(let database, _) = store else {
+      return await keeper.requireMajority(for: RecordKind.definitions)
+    }
     let excluded = Set(RecordKind.table.keys.filter { $0.reach == .members })
     do throws(RecordsUnwritable) { try await keeper.use(database, except: excluded) } catch {
       throw .failed("cannot read the keys, schedules and runner settings from the database: \(error.reason)")

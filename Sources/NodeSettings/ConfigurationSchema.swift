@@ -200,7 +200,9 @@ struct ConfigurationSchema {
     settings.retryOn = entry.optional("retry_on", .list(of: .retryCondition, what: "job outcomes")).map(Set.init)
     settings.backoff = entry.section("backoff", readBackoff)
     entry.fill(&settings.defaultTimeoutSeconds, "default_timeout_seconds", .seconds(0...secondsPerYear))
-    entry.fill(&settings.leaseSeconds, "lease_seconds", .wholeSeconds(JobLease.lengths))
+    if let seconds = entry.optional("lease_seconds", .wholeSeconds(JobLease.lengths)) {
+      settings.leaseSeconds = seconds
+    }
     settings.rate = entry.section("rate", readRate)
     let terms = SettingKind<[NodeTerm]>.list(
       of: .nodeTerm, what: "labels, such as \"gpu\", \"!spot\" or \"zone!=east\"")

@@ -51,6 +51,15 @@ package final class ClusterView: Sendable {
   }
   /// Sets the members that report that no peer can call them.
   package func setIsolated(_ members: Set<MemberName>) { state.withLock { $0.ownership.isolated = members } }
+  /// - Returns: whether that is a change.
+  package func setVerdicts(_ status: MajorityStatus) -> Bool {
+    state.withLock {
+      let isNew = ($0.ownership.leaseholders, $0.ownership.silent) != (status.leaseholders, status.silent)
+      if isNew { ($0.ownership.leaseholders, $0.ownership.silent) = (status.leaseholders, status.silent) }
+      return isNew
+    }
+  }
+
   package func setImpaired(_ members: [MemberName: NodeHealth]) { state.withLock { $0.ownership.impaired = members } }
   package func setReplaced(_ members: Set<MemberName>) { state.withLock { $0.ownership.replaced = members } }
   /// Sets the peers of the previous run, which count as absent while the node joins.

@@ -25,6 +25,10 @@ package struct Ownership: Sendable {
   package var isolated: Set<MemberName> = []
   /// The health of the members that report a fault or have no slots.
   package var impaired: [MemberName: NodeHealth] = [:]
+  /// With a store for each node: the voters that may hold a lease although gossip takes them for gone.
+  package internal(set) var leaseholders: Set<MemberName> = []
+  /// Likewise, the voters that a majority does not hear although gossip may.
+  package internal(set) var silent: Set<MemberName> = []
   /// The peers of this node's previous run, until it has joined.
   var expected: [MemberName] = []
   /// The absent members whose place a new node has taken.
@@ -101,12 +105,18 @@ package struct Ownership: Sendable {
   package func isPresent(_ node: MemberName) -> Bool { node == me || members[node]?.isPresent == true }
 
   /// Whether a node is live and not draining.
-  package func takesRunners(_ node: MemberName) -> Bool { isPresent(node) && members[node]?.profile.isDraining != true }
+  package func takesRunners(_ node: MemberName) -> Bool {
+    isPresent(node) && members[node]?.profile.isDraining != true && !silent.contains(node)
+  }
+
+  /// Whether a node can run no unpinned `one` service, and start no job.
+  package func isStopped(_ node: MemberName) -> Bool {
+    silent.contains(node) || !isPresent(node) && !leaseholders.contains(node)
+  }
 
   /// Whether a node is gone, so that others may adopt its runners.
   private func isGone(_ node: MemberName, at now: ContinuousClock.Instant) -> Bool {
-    if let since = unknownOwners[node] { return since.duration(to: now) > Self.unknownOwnerTimeout }
-    return !isPresent(node)
+    isStopped(node) && unknownOwners[node].map { $0.duration(to: now) > Self.unknownOwnerTimeout } != false
   }
 
   /// Members that failed or left, and whose jobs therefore cannot be queried.
@@ -295,8 +305,8 @@ package struct Ownership: Sendable {
   /// Whether this node owns any runner.
   package var hasRunners: Bool { claims.values.contains { $0.owner == me } }
 
-  /// Whether the runner exists and its owner is not a live member.
-  package func isOrphan(_ name: RunnerName) -> Bool { claims[name].map { !isPresent($0.owner) } ?? false }
+  /// Whether the runner exists and its owner has stopped.
+  package func isOrphan(_ name: RunnerName) -> Bool { claims[name].map { isStopped($0.owner) } ?? false }
 
   /// Whether any runner is still claimed by a node that is not a live member.
   package var hasOrphans: Bool { claims.values.contains { !isPresent($0.owner) } }

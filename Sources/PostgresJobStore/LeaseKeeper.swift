@@ -13,6 +13,9 @@ final class LeaseKeeper {
   var onEvent: (SharedStoreEvent) -> Void = { _ in }
   var onRenewal: (_ sent: ContinuousClock.Instant) -> Void = { _ in }
 
+  /// Whether `release` leaves the row in place.
+  var outlastsProcess = false
+
   private let context: StoreContext
   private let pool: ConnectionPool
   private let time: StoreTime
@@ -44,7 +47,8 @@ final class LeaseKeeper {
   func noteJoined(at address: String) { self.address = address }
 
   /// Acquires the lease and connects the writer.
-  func begin() async throws(JobStoreError) {
+  /// - Parameter jobs: those that pass from the previous run's lease to this one, so that no peer requeues them.
+  func begin(keeping jobs: [JobID]) async throws(JobStoreError) {
     guard pool.schema.isWritable else { return loseToNewerSchema() }
     let begun = ContinuousClock.now
     // Delete the leases of this node's earlier runs (same `instance`), and all ended leases that are not locked. Ended
@@ -54,12 +58,18 @@ final class LeaseKeeper {
         DELETE FROM hero_nodes WHERE instance = $1 AND session <> $2
           OR session IN (SELECT session FROM hero_nodes WHERE is_over FOR UPDATE SKIP LOCKED)
         """, parameters: [.text(context.options.instance), .int(context.session)])
+    let keep = Statement(
+      sql: """
+        UPDATE hero_jobs AS j SET session = $2 WHERE j.id = ANY($3::text[]) AND \(SQL.status) = 2 AND j.lease IS NULL
+          AND j.session IN (SELECT session FROM hero_nodes WHERE instance = $1)
+        """, parameters: [.text(context.options.instance), .int(context.session), .texts(jobs.map(\.rawValue))])
+    let statements = [.begin] + (jobs.isEmpty ? [] : [keep]) + [deleteStale, insertLease, .commit]
     let deadline = begun + .seconds(10)
     while true {
       let connection = await pool.ready([pool.control], until: deadline)?.connection
-      let answer = await connection?.run([.begin, deleteStale, insertLease, .commit], within: .seconds(5))
+      let answer = await connection?.run(statements, within: .seconds(5))
       if case .success(let results)? = answer {
-        noteTime(results[2])
+        noteTime(results[statements.count - 2])
         break
       }
       var outage = pool.control.outage ?? .notConnected("not connected")
@@ -263,7 +273,7 @@ final class LeaseKeeper {
     lease.release()
     // A renewal in flight must not arrive after the deletion.
     await renewalEnded.waitUnlessCancelled(while: { renewals > 0 }, atMost: .seconds(2))
-    guard let connection = freeConnector()?.connection else { return }
+    guard !outlastsProcess, let connection = freeConnector()?.connection else { return }
     _ = await connection.run(
       [Statement(sql: "DELETE FROM hero_nodes WHERE session = $1", parameters: [.int(context.session)])],
       within: .seconds(2))

@@ -1,7 +1,13 @@
 import JobModel
 
 extension PostgresJobStore {
-  public func begin() async throws(JobStoreError) { try await lease.begin() }
+  public func begin() async throws(JobStoreError) { try await begin(keeping: []) }
+
+  package func begin(keeping jobs: [JobID]) async throws(JobStoreError) { try await lease.begin(keeping: jobs) }
+
+  package func keepLease() { lease.outlastsProcess = true }
+
+  package nonisolated var nodeLease: Duration { options.lease }
 
   package func renewLease() async { await lease.renew() }
 

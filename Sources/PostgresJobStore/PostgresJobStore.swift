@@ -35,7 +35,7 @@ public actor PostgresJobStore: SharedJobStore {
     /// control connection), and the rest for reads.
     public var connections = 4
     /// The length of the lease. The node stops its jobs once 80 % of it has passed without a renewal.
-    public var lease = Duration.seconds(15)
+    public var lease = PeerLease.defaultLength
     /// When finished jobs and logged events are deleted.
     public var retention = Retention()
     /// How often to poll for the end of awaited jobs, in case a notification is lost or the database lacks NOTIFY.

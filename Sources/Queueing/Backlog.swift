@@ -127,7 +127,10 @@ package struct Backlog: Sendable {
     let limit = transfers.limit
     return Candidates(
       heads: evenAtLimit || hasRoom(for: runner, at: now) ? waiting.heads(at: now) : [],
-      size: { $0.position <= limit && own.mayLease($0.lane.needs.executor) ? size($0.lane.needs) : nil },
+      size: {
+        $0.position <= limit.position(for: $0.lane.priority) && own.mayLease($0.lane.needs.executor)
+          ? size($0.lane.needs) : nil
+      },
       bars: waiting.ready.bars, mayPass: slots.free > 1)
   }
 

@@ -88,14 +88,15 @@ struct BacklogWindow: Sendable {
   func awaitsFirstPage(_ runner: RunnerName) -> Bool { extents[runner]?.state == .unread }
 
   /// Whether all due jobs that start before one with this priority and position are in memory.
-  /// - Parameter limit: jobs beyond this position are disregarded.
-  func coversAll(ahead priority: Int, _ position: Int64, upTo limit: Int64 = .max) -> Bool {
+  /// - Parameter limit: jobs beyond it are disregarded.
+  func coversAll(ahead priority: Int, _ position: Int64, upTo limit: StartLimit = .none) -> Bool {
     !isStalled && firstHorizon(below: limit).map { (-priority, position) <= $0.rank } ?? true
   }
 
-  /// Returns the horizon that comes first by priority, then position, of those below a position.
-  func firstHorizon(below limit: Int64) -> Horizon? {
-    limit == .max ? firstHorizon : (horizons + gapHorizons).filter { $0.position < limit }.min { $0.rank < $1.rank }
+  /// Returns the horizon that comes first by priority, then position, of those within a limit.
+  func firstHorizon(below limit: StartLimit) -> Horizon? {
+    if limit == .none { return firstHorizon }
+    return (horizons + gapHorizons).filter { $0.position < limit.position(for: $0.priority) }.min { $0.rank < $1.rank }
   }
 
   /// Whether all due jobs up to this position are in memory.

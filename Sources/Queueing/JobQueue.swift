@@ -551,12 +551,16 @@ public actor JobQueue {
 
   package func begin(_ transfer: Backlog.Transfer) { backlog.transfers.begin(transfer) }
 
-  package func expect(_ position: Int64, of transfer: Backlog.Transfer) {
-    backlog.transfers.expect(position, of: transfer)
+  package func expect(_ position: Int64, priority: Int, of transfer: Backlog.Transfer) {
+    backlog.transfers.expect(position, priority: priority, of: transfer)
   }
 
-  package func advance(_ transfer: Backlog.Transfer, to position: Int64) {
-    backlog.transfers.advance(transfer, to: position)
+  package func expectJobs(after position: Int64, of transfer: Backlog.Transfer) {
+    backlog.transfers.expectJobs(after: position, of: transfer)
+  }
+
+  package func advance(_ transfer: Backlog.Transfer, to position: Int64, priority: Int) {
+    backlog.transfers.advance(transfer, to: position, priority: priority)
     pump()
   }
 

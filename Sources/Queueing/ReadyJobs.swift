@@ -258,9 +258,10 @@ struct ReadyJobs: Sendable {
     while let key = limits.takeOpening(at: now) { readmit(key) }
   }
 
-  /// Dequeues the next job that has an allowed executor and a position up to `limit`.
+  /// Dequeues the next job that has an allowed executor and lies within `limit`.
   mutating func takeFirst(
-    upTo limit: Int64, in window: BacklogWindow, for taker: Backlog.Taker = .init(), at now: ContinuousClock.Instant,
+    upTo limit: StartLimit, in window: BacklogWindow, for taker: Backlog.Taker = .init(),
+    at now: ContinuousClock.Instant,
     where isAllowed: (Backlog.Needs) -> Bool
   ) -> Ticket? {
     let (first, oldest) = heads(upTo: limit, in: window, for: taker, at: now, where: isAllowed)
@@ -285,7 +286,8 @@ struct ReadyJobs: Sendable {
 
   /// Finds the first job by priority and the oldest one that may start, and notes whether the store has better ones.
   mutating func heads(
-    upTo limit: Int64, in window: BacklogWindow, for taker: Backlog.Taker = .init(), at now: ContinuousClock.Instant,
+    upTo limit: StartLimit, in window: BacklogWindow, for taker: Backlog.Taker = .init(),
+    at now: ContinuousClock.Instant,
     where isAllowed: (Backlog.Needs) -> Bool
   ) -> (first: Ticket?, oldest: Ticket?) {
     lastAttempt = now
@@ -296,7 +298,8 @@ struct ReadyJobs: Sendable {
       let run = lanes.priorityRun(from: start)
       start = run.upperBound
       // Within a priority, only the earliest job that may start counts.
-      let last = first == nil ? limit : min(limit, oldest?.position ?? .max)
+      let highest = limit.position(for: lanes.heads[run.lowerBound].lane.priority)
+      let last = first == nil ? highest : min(highest, oldest?.position ?? .max)
       let found = lanes.heads[run].first { head in
         head.position > last
           || isAllowed(head.lane.needs) && (!taker.mayPass || bars.allow(taker.site, head.lane))
@@ -306,7 +309,9 @@ struct ReadyJobs: Sendable {
       if window.coversAll(upTo: head.position), head.position < oldest?.position ?? .max { oldest = head }
       if first == nil, window.coversAll(ahead: head.priority, head.position, upTo: limit) { first = head }
     }
-    let hasMore = !window.coversAll(upTo: limit)
+    let hasMore =
+      limit.rank == nil
+      ? !window.coversAll(upTo: limit.position) : !window.coversAll(ahead: .min + 1, .max, upTo: limit)
     (lacksFirst, lacksOldest) = (hasMore && first == nil, hasMore && oldest == nil && aging > 0)
     guard bars.sites.contains(taker.site) else { return (first, oldest) }
     return (

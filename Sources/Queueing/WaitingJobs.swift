@@ -141,7 +141,7 @@ struct WaitingJobs: Sendable {
 
   /// Whether `takeFirst` would return a job.
   mutating func hasFirst(
-    upTo limit: Int64, for taker: Backlog.Taker, at now: ContinuousClock.Instant,
+    upTo limit: StartLimit, for taker: Backlog.Taker, at now: ContinuousClock.Instant,
     where isAllowed: (Backlog.Needs) -> Bool
   )
     -> Bool
@@ -151,7 +151,7 @@ struct WaitingJobs: Sendable {
 
   /// Dequeues the first job up to a position whose executor is allowed and whose limits have room.
   mutating func takeFirst(
-    upTo limit: Int64, for taker: Backlog.Taker, at now: ContinuousClock.Instant,
+    upTo limit: StartLimit, for taker: Backlog.Taker, at now: ContinuousClock.Instant,
     where isAllowed: (Backlog.Needs) -> Bool
   )
     -> Ticket?
@@ -354,7 +354,7 @@ struct WaitingJobs: Sendable {
 
   /// Begins a page read; `takePages` or `cancelPages` must follow.
   /// - Returns: the arguments for `JobStore.backlog`.
-  mutating func beginPages(besides started: StartedJobs, upTo transferLimit: Int64, at now: Timestamp) -> (
+  mutating func beginPages(besides started: StartedJobs, upTo transferLimit: StartLimit, at now: Timestamp) -> (
     queries: [RunnerName: BacklogQuery], limit: Int
   ) {
     guard lacksJobs else { return (window.beginReadingExpired(started: started.ids, at: now), window.size) }

@@ -23,6 +23,9 @@ public actor RunnerRegistry {
   package nonisolated let space: SpaceKeeper
   nonisolated let localLeases: LocalLeases
   package nonisolated let localJobs: LocalJobs
+  private nonisolated let leaseCalls: LeaseCalls
+  private nonisolated let ownResults: OwnResults
+  private nonisolated let peerNames: PeerNames?
   nonisolated let clusterWork: ClusterWork
   nonisolated let clusterWorker: ClusterWorker
   package nonisolated let router: Router
@@ -114,6 +117,9 @@ public actor RunnerRegistry {
     jobs.serveFiles(in: &calls)
     localLeases.serve(in: &calls, clusterWork)
     clusterWork.serve(in: &calls)
+    spool.serve(in: &calls)
+    let received = ReceivedLeases(spool, on: context.loop)
+    received.serve(in: &calls)
     nodeMaintenance.serve(in: &calls, jobs)
     handlers.serve(in: &calls)
     webhooks.serve(in: &calls)
@@ -135,8 +141,10 @@ public actor RunnerRegistry {
       router: router, routing: routing, submissions: submissions, lists: lists, schedules: context.schedules)
     self.jobs = JobControl(core, router, routing, runControl, submissions)
     eventLogs = EventLogs(core, router, routing)
-    self.leases = WorkerLeases(
-      LeaseCalls(core: core, router: router, routing: routing, files: files), localLeases, spool)
+    leaseCalls = LeaseCalls(core: core, router: router, routing: routing, files: files)
+    self.leases = WorkerLeases(leaseCalls, localLeases, spool)
+    ownResults = OwnResults(core, spool, files)
+    peerNames = transfers?.names.ofPeers
     exports = ClusterExport(core, router, routing, handlers)
     moves = ClusterMove(core, router, ownership, nodeMaintenance, handlers)
     maintenance = ClusterMaintenance(core, router, routing, hosting, nodeMaintenance, membership)
@@ -144,21 +152,34 @@ public actor RunnerRegistry {
     survey = ClusterSurvey(core, router, clusterWork)
     services = ServiceControl(core, router)
     clusterWorker = ClusterWorker(
-      local, view: view, peers: peers, routing: routing, lifecycle: context.lifecycle, on: context.loop)
+      local, view: view, peers: peers, holder: leaseCalls, spool: spool, received: received,
+      lifecycle: context.lifecycle, on: context.loop)
     releases = ReleaseControl(core, router, deployments, code, clusterWorker, submissions, self.jobs)
     problems = ProblemMonitor(
       core, router, reported, membership, context.schedules, jobs.reasons, localLeases, spool,
-      parts: [hosting.health, releases, core.serviceKeeper, clusterWorker, OutdatedMembers(core, ownership)])
+      parts: [hosting.health, releases, core.serviceKeeper, OutdatedMembers(core, ownership)])
     workKeeper = WorkKeeper(core, clusterWork, clusterWorker)
   }
 
   // MARK: Lifecycle
 
+  /// Lets the node keep undelivered results and its peers' names on disk. Call it before `recover`.
+  package func use(dataDirectory: String) async {
+    await leases.openSpool(at: "\(dataDirectory)/spool")
+    await peerNames?.use(directory: "\(dataDirectory)/names")
+    context.execution.outbox = ownResults
+    // Peers would end the lease of a node that has crashed, and run the jobs again. Voters need the proof of a crash.
+    if store.asShared != nil { await leases.spool.observe { [view] in view.cluster?.setProvesExit(!$0) } }
+  }
+
+  /// What a worker service's fetch tells the owner about its node; `nil` if no other node could take over.
+  package nonisolated var workerHost: NodeRun? { router.isClustered || store.asShared != nil ? clusterWork.run : nil }
+
   /// Restores the runners and jobs of the node's previous run. Call it once, before the API listens. No job starts
   /// until `open` or, in a cluster, `join`.
   public func recover() async throws(SupervisorError) {
     await prepare()
-    do { try await ownership.recover(isStandalone: !router.isClustered, adopting: nil) } catch {
+    do { try await ownership.recover(isStandalone: !router.isClustered, adopting: nil, results: ownResults) } catch {
       await local.shutDown(within: .zero)
       await context.tasks.cancelAndWait()
       await context.workspaces.close()
@@ -170,7 +191,7 @@ public actor RunnerRegistry {
   /// Like `recover`, after a restart in place. If it throws, the process must exit.
   package func recover(_ kept: KeptWork) async throws {
     await prepare()
-    try await workKeeper.adopt(kept, ownership, isStandalone: !router.isClustered)
+    try await workKeeper.adopt(kept, ownership, isStandalone: !router.isClustered, results: ownResults)
     await context.workspaces.startSweep()
     for claim in await hosting.claims() { view.learn(claim) }
   }
@@ -184,7 +205,9 @@ public actor RunnerRegistry {
     context.tasks.start { [events = context.dependencies.lookups.events] in await responder.answer(events) }
     let outcomes = RunOutcomes(routing: routing, loop: context.loop)
     context.tasks.start { [requests = context.dependencies.runOutcomes.requests] in await outcomes.answer(requests) }
-    await context.execution.work.execution.provideFiles { [weak files] in files?.attempt(of: $0, by: $1, number: $2) }
+    await context.execution.work.execution.provideFiles { [weak self] job, lease, number in
+      self.map { SpooledFiles(of: job, by: lease, number: number, own: $0.ownResults, leased: $0.leaseCalls) }
+    }
     context.tasks.start { [localJobs] in await localJobs.files.sweepPeriodically() }
     context.tasks.start { [healthRouting] in await healthRouting.run() }
     context.tasks.start { [hosting] in await hosting.health.probePeriodically() }
@@ -224,6 +247,7 @@ public actor RunnerRegistry {
     let deadline = ContinuousClock.now + time
     let wasOpen = context.lifecycle.phase == .open
     await local.leave()
+    await view.cluster?.majorityKeeper?.beginStop()
     view.changed()
     // A store outage may last long, so pending writes get only a little longer than the jobs.
     context.tasks.start { [context, ownership] in
@@ -255,6 +279,11 @@ public actor RunnerRegistry {
     if wasOpen, await view.cluster?.isClosed == false { await ownership.handOver() }
     await copies.value
     await context.tasks.cancelAndWait()
+    // The jobs of undelivered results have to wait for this node's return, for as long as their leases last.
+    if await leases.spool.resultCount > 0 {
+      await store.asShared?.keepLease()
+      view.cluster?.setProvesExit(false)
+    }
     await nodeMaintenance.leave()
     await view.cluster?.close()
     await ownership.close()
@@ -263,6 +292,7 @@ public actor RunnerRegistry {
   /// Stops serving: ends calls that wait for updates, and leaves nothing pending on the loop.
   public func end() async {
     view.end()
+    context.execution.outbox = nil
     await context.workspaces.close()
   }
 

@@ -13,6 +13,7 @@ package final class NodeExecution: Sendable {
   package let settings: JobSettings
   /// The jobs of other owners that this node has ordered, and whose outcomes it has not delivered yet.
   package let peerJobs = Atomic(0)
+  private let ownOutbox = Mutex<(any ResultOutbox)?>(nil)
   private let tasks: BackgroundTasks
   private let loop: EventLoop
   private let logger: Logger
@@ -34,6 +35,12 @@ package final class NodeExecution: Sendable {
     self.tasks = tasks
     self.loop = loop
     self.logger = logger
+  }
+
+  /// It refers to the runners, so the node clears it when it stops.
+  package var outbox: (any ResultOutbox)? {
+    get { ownOutbox.withLock { $0 } }
+    set { ownOutbox.withLock { $0 = newValue } }
   }
 
   /// The `Assignment.maxResultBytes` of this node's own jobs.

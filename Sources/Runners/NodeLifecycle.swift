@@ -19,6 +19,7 @@ package final class NodeLifecycle: Sendable {
   // All users share one loop, so the lock is never contended.
   private let state = Mutex<(phase: Phase, opened: ContinuousClock.Instant?, suspension: String?)>((.joining, nil, nil))
   private let impairments = Mutex<Set<Impairment>>([])
+  private let quorum = Mutex<(missing: [NodeName]?, reconnectedAt: ContinuousClock.Instant?)>((nil, nil))
   private let movePause = Atomic(false)
   private let restartPause = Atomic(false)
 
@@ -27,6 +28,21 @@ package final class NodeLifecycle: Sendable {
   package var opened: ContinuousClock.Instant? { state.withLock { $0.opened } }
   /// Whether the node may not run jobs at present, as after losing its lease on a shared store.
   package var isSuspended: Bool { state.withLock { $0.suspension != nil } }
+
+  /// The voters that a node with its own store needs for its lease; `nil` while it has one. Without it, the node starts
+  /// no job, but its running jobs continue.
+  package var missingVoters: [NodeName]? {
+    get { quorum.withLock { $0.missing } }
+    set { quorum.withLock { $0.missing = newValue } }
+  }
+
+  /// Whether the node has lost its lease, with either store.
+  package var lacksLease: Bool { isSuspended || missingVoters != nil }
+
+  /// When the node has last regained its lease or its database.
+  package var reconnectedAt: ContinuousClock.Instant? { quorum.withLock { $0.reconnectedAt } }
+
+  package func noteReconnection() { quorum.withLock { $0.reconnectedAt = .now } }
 
   /// Whether a move of the store keeps this node's runners from starting jobs. All other work continues.
   package var isPausedForMove: Bool {
@@ -64,7 +80,7 @@ package final class NodeLifecycle: Sendable {
   package var unreadiness: String? {
     switch phase {
     case .joining: "the node is joining its cluster"
-    case .open: state.withLock { $0.suspension }
+    case .open: state.withLock { $0.suspension } ?? missingVoters.map { "\(SupervisorError.noMajority($0))" }
     case .leaving, .stopping: "the node is stopping"
     }
   }
@@ -73,7 +89,9 @@ package final class NodeLifecycle: Sendable {
   package func requireOpen() throws(SupervisorError) {
     switch phase {
     case .joining: throw .joining
-    case .open: try refuseIfSuspended()
+    case .open:
+      try refuseIfSuspended()
+      if let missing = missingVoters { throw .noMajority(missing) }
     case .leaving, .stopping: throw .stopping
     }
   }

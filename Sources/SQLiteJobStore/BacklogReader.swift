@@ -59,6 +59,24 @@ struct BacklogReader {
     return page
   }
 
+  /// See `JobNameStore.nextToMove`. Blocked jobs are in no index by priority, so they move in the order of their age.
+  func nextToMove(limit: Int, except: Set<JobID>) throws -> [JobID] {
+    func first(_ source: String, _ values: BoundValue...) throws -> [(id: JobID, priority: Int)] {
+      let sql = "SELECT id, \(Schema.priority) \(source) ORDER BY queue_order LIMIT ?2"
+      let rows = try database.fetch(sql, [runner, .integer(Int64(limit + except.count))] + values) {
+        (id: JobID(trusted: $0.text(0)!), priority: Int($0.int(1)!))
+      }
+      return Array(rows.filter { !except.contains($0.id) }.prefix(limit))
+    }
+    let oldest = try first("\(SQLiteJobStore.waiting) AND runner = ?1")
+    guard let lowest = oldest.map(\.priority).min() else { return [] }
+    var urgent: [JobID] = []
+    for priority in try priorities().reversed() where priority > lowest && urgent.count < limit {
+      urgent += try first("\(Self.byPriority) AND \(Schema.priority) = ?3", .integer(Int64(priority))).map(\.id)
+    }
+    return urgent.isEmpty ? oldest.map(\.id) : Array(urgent.prefix(limit))
+  }
+
   /// Returns the blocked jobs that `query` asks for (`JobStore.blockedJobs`).
   func blockedJobs(_ query: BlockedJobQuery, limit: Int) throws -> [WaitingJob] {
     func next(_ source: String, after position: Int64, _ values: BoundValue...) throws -> [WaitingJob] {

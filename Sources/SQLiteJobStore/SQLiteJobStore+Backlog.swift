@@ -56,6 +56,11 @@ extension SQLiteJobStore {
     }
   }
 
+  package func nextToMove(of runner: RunnerName, limit: Int, except: Set<JobID>) async throws(JobStoreError) -> [JobID]
+  {
+    try await connections.reading { try BacklogReader(runner, in: $0).nextToMove(limit: limit, except: except) }
+  }
+
   public func countWaiting() async throws(JobStoreError) -> [RunnerName: Int] {
     try await waitingJobs.value().byRunner
   }

@@ -47,6 +47,33 @@ extension SQLiteJobStore: JobNameStore {
     }
   }
 
+  package func names(before cursor: Int64, limit: Int) async throws(JobStoreError) -> (
+    names: [ExclusiveName], next: Int64?
+  ) {
+    try await connections.reading { database in
+      let sql = """
+        SELECT runner, CASE WHEN \(Schema.hasUniqueKey) THEN options END, id, seq FROM jobs
+        WHERE seq < ? ORDER BY seq DESC LIMIT ?
+        """
+      let rows = try database.fetch(sql, [.integer(cursor), .integer(Int64(limit))]) {
+        (key: Self.key(of: $0.text(0)!, options: $0.text(1)), id: JobID(trusted: $0.text(2)!), seq: $0.int(3)!)
+      }
+      return (rows.map { .id($0.id) } + rows.compactMap(\.key), rows.count == limit ? rows.last?.seq : nil)
+    }
+  }
+
+  package func activeKeys() async throws(JobStoreError) -> [ExclusiveName] {
+    try await connections.reading { database in
+      let sql =
+        "SELECT runner, options FROM jobs INDEXED BY jobs_by_unique_key WHERE \(Schema.hasUniqueKey) AND status <= 2"
+      return try database.fetch(sql) { Self.key(of: $0.text(0)!, options: $0.text(1)) }.compactMap(\.self)
+    }
+  }
+
+  private nonisolated static func key(of runner: String, options: String?) -> ExclusiveName? {
+    options.flatMap { JobOptions(text: $0).unique }.map { .key(RunnerName(trusted: runner), $0.key) }
+  }
+
   package func surrenderID(of record: JobRecord, becoming renamed: Job?) async throws(JobStoreError) {
     let (id, node) = (record.job.id, options.node)
     try await transaction(locking: renamed.map { [id, $0.id] } ?? [id]) { database in

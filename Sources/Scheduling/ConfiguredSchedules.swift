@@ -1,6 +1,7 @@
 import Cluster
 import ExactText
 import Gossip
+import JSONRPC
 import Logging
 
 /// Applies the schedules of a node's configuration when it starts, and pauses those that have left it.
@@ -16,22 +17,32 @@ package struct ConfiguredSchedules: Sendable {
   }
 
   /// Stores the configured schedules, pauses those that are no longer configured, and logs all warnings.
-  package func apply(_ configured: [Schedule]) async {
+  /// - Returns: `false` if it has to be repeated, because the node has had no majority.
+  package func apply(_ configured: [Schedule]) async -> Bool {
+    guard registry.context.lifecycle.missingVoters == nil else { return false }
     let names = Set(configured.map(\.name))
     await restoreListed(among: configured)
-    _ = await configured.concurrentMap(atOnce: 256, on: registry.loop) { schedule in
+    var results = await configured.concurrentMap(atOnce: 256, on: registry.loop) { schedule in
       await save(schedule.name) { try await writer.save([schedule], from: .configuration) }
     }
     for schedule in registry.schedules.all.map(\.schedule) {
-      if !names.contains(schedule.name) { await save(schedule.name) { try await markRemoved(schedule.name) } }
+      if !names.contains(schedule.name) {
+        results.append(await save(schedule.name) { try await markRemoved(schedule.name) })
+      }
       for warning in registry.warnings(about: schedule) {
         logger.warning("schedule needs attention", metadata: ["schedule": "\(schedule.name)", "reason": "\(warning)"])
       }
     }
+    return !results.contains(false)
   }
 
   /// Resumes the schedules that another node pauses although this one still lists them, until it is cancelled.
-  package func keepListed(_ configured: [Schedule]) async {
+  /// - Parameter areApplied: what `apply` has returned.
+  package func keepListed(_ configured: [Schedule], areApplied: Bool) async {
+    var areApplied = areApplied
+    while !areApplied, (try? await registry.loop.sleep(for: .milliseconds(500))) != nil {
+      areApplied = await apply(configured)
+    }
     while !configured.isEmpty, (try? await registry.loop.sleep(for: .seconds(2))) != nil {
       await restoreListed(among: configured)
     }
@@ -44,11 +55,16 @@ package struct ConfiguredSchedules: Sendable {
     }
   }
 
-  private func save(_ name: ScheduleName, _ write: () async throws -> Void) async {
-    do { try await write() } catch {
+  /// - Returns: `false` if the write has failed for lack of a majority.
+  @discardableResult
+  private func save(_ name: ScheduleName, _ write: () async throws -> Void) async -> Bool {
+    do { try await write() } catch let error as JSONRPCError where error.code == ErrorCode.unreachable {
+      return false
+    } catch {
       let reason = CatalogWriters.reason(for: error)
       logger.error("cannot save a configured schedule", metadata: ["schedule": "\(name)", "reason": "\(reason)"])
     }
+    return true
   }
 
   private func markRemoved(_ name: ScheduleName) async throws {

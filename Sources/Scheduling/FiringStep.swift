@@ -11,6 +11,8 @@ enum FiringStep: Sendable {
   case complete(Firing)
   /// Removes a firing from those that are owed, by whichever node.
   case settle(time: Int64)
+  /// Lists a firing as owed by a node.
+  case leave(time: Int64, to: MemberName)
 
   /// - Parameter known: the current record and the node that wrote it.
   /// - Returns: the record that `node` writes; `nil` if the step is out of date.
@@ -28,6 +30,7 @@ enum FiringStep: Sendable {
       // If two nodes complete a firing and only one creates its job, the overlap policy must know of that job.
       guard !known.firing.isDone || firing.jobTime > known.firing.jobTime else { return nil }
       return firing.following(known, at: node)
+    case .leave(let time, let debtor): return known?.firing.owing(time, by: debtor)
     case .settle(let time):
       guard var firing = known?.firing, firing.owed.contains(where: { $0.time == time }) else { return nil }
       firing.owed.removeAll { $0.time == time }

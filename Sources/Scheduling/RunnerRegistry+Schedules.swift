@@ -37,7 +37,7 @@ extension RunnerRegistry {
     guard let owner = view.claim(of: name)?.owner else { return "runner \"\(name)\" does not exist" }
     guard owner == node.member else {
       // An owner that has lost only its peers keeps its lease, and continues to fire.
-      if !view.isPresent(owner), await !leaseholders.contains(NodeName(trusted: owner.rawValue), in: store) {
+      if view.ownership.isStopped(owner), await !leaseholders.contains(NodeName(trusted: owner.rawValue), in: store) {
         return "node \"\(owner.rawValue)\", which owns runner \"\(name)\", is down"
       }
       return schedules.notes(of: schedule.name).problem.flatMap { $0.author == owner ? $0.reason : nil }

@@ -89,7 +89,7 @@ public actor Scheduler {
   /// Starts the firings that are due.
   /// - Returns: how long to sleep before the next check.
   private func fireDue() -> Duration {
-    if registry.catalog.isHeld { return Self.longestSleep }
+    if registry.catalog.isHeld || registry.context.lifecycle.missingVoters != nil { return Self.longestSleep }
     forgetCompletedFailures()
     let now = registry.store.time.now
     let second = now.milliseconds / 1000
@@ -172,6 +172,9 @@ public actor Scheduler {
       do {
         if try await !self.isSuperseded(schedule) { _ = try await self.submit(at: owed.time, schedule, isRepeat: true) }
         try await self.publish(.settle(time: owed.time), schedule.name)
+      } catch SupervisorError.nameHeld(_, let holders) where !holders.isEmpty {
+        _ = try? await self.publish(.leave(time: owed.time, to: holders[0].member), schedule.name)
+        try? await self.registry.loop.sleep(for: .seconds(1))
       } catch {
         try? await self.registry.loop.sleep(for: .seconds(1))
       }
@@ -224,7 +227,11 @@ public actor Scheduler {
       var outcome = makesJob ? FiringOutcome.skipped : .missed
       if makesJob, try await !skips(overlap, at: time, schedule, after: formerTime) {
         let replaced = overlap == .replace ? formerTime : nil
-        outcome = try await submit(at: time, schedule, isRepeat: isAnnounced, replacing: replaced)
+        do {
+          outcome = try await submit(at: time, schedule, isRepeat: isAnnounced, replacing: replaced)
+        } catch SupervisorError.nameHeld(_, let holders) where !holders.isEmpty {
+          return try await leave(time, of: schedule, to: holders[0], after: formerTime)
+        }
       }
       // The error of a refusal outlasts its firing.
       if outcome == .refused { failedFirings[schedule.name] = nil }
@@ -244,6 +251,18 @@ public actor Scheduler {
       try? await registry.loop.sleep(for: .seconds(1))
       return nil
     }
+  }
+
+  /// Lists a firing as owed by an unreachable node that may have created its job, so that later firings continue.
+  private func leave(_ time: Int64, of schedule: Schedule, to holder: NodeName, after formerTime: Int64) async throws
+    -> FiringOutcome
+  {
+    try await publish(.leave(time: time, to: holder.member), schedule.name)
+    try await publish(.complete(Firing(time: time, isDone: true, formerJobTime: formerTime)), schedule.name)
+    logger.warning(
+      "a firing waits for a node that may have its job",
+      metadata: ["schedule": "\(schedule.name)", "node": "\(holder)"])
+    return .skipped
   }
 
   private func record(_ outcome: FiringOutcome, at time: Int64, of name: ScheduleName) async {

@@ -69,7 +69,7 @@ actor LocalService {
   var probe: (isRunning: Bool, obstacle: String?) = (false, nil)
   let probeEnds: Waiters
 
-  /// How long a silent peer delays a start with SQLite, and before it is reported with PostgreSQL.
+  /// How long a silent peer delays a start before that is reported.
   private static var patience: Duration { .seconds(5) }
   private static let lastRank = Atomic<UInt64>(0)
 
@@ -98,7 +98,7 @@ actor LocalService {
       && (count > 0 || permit != .absent || replicas.values.contains { !$0.copy.assumeIsolated { $0.hasEnded } })
   }
   var hasExclusiveCopies: Bool { replicas.values.contains { $0.isExclusive } }
-  private var isExclusive: Bool { service.isFloating && peers.shared != nil }
+  private var isExclusive: Bool { service.isFloating && (peers.shared != nil || peers.view.cluster != nil) }
   var copyCount: Int { replicas.count }
   var hasWorkers: Bool { replicas.values.contains { $0.revision.program.isWorker } }
 
@@ -139,9 +139,10 @@ actor LocalService {
       await replica.copy.setHealthyAfter(service.healthyAfter)
       await replica.copy.setOutdated(replica.revision.id != service.current.id)
     }
-    for (number, replica) in replicas where replica.isExclusive && service.pin.node == node {
-      replicas[number]?.isExclusive = false
-      await replica.copy.releaseFromLease()
+    for (number, replica) in replicas where replica.isExclusive != isExclusive {
+      guard peers.shared == nil || replica.isExclusive && service.pin.node == node else { continue }
+      replicas[number]?.isExclusive = isExclusive
+      if isExclusive { await replica.copy.bindToLease() } else { await replica.copy.releaseFromLease() }
     }
     for (number, replica) in replicas where number >= count || replica.isExclusive != isExclusive {
       stop(number, kills: service.runnerStop == .forced)
@@ -249,7 +250,9 @@ actor LocalService {
       var definition = service
       (definition.current, definition.previous) = (replica.revision, nil)
       return KeptReplica(
-        service: definition, number: number, hasPermit: permit == .granted, isExclusive: replica.isExclusive,
+        service: definition, number: number, hasPermit: permit == .granted,
+        // The next program binds a copy to a majority's lease itself.
+        isExclusive: replica.isExclusive && peers.shared != nil,
         isStopping: replica.isStopping, hasSuccessor: replica.successor != nil, slot: replica.resources?.slot,
         copy: replica.copy.assumeIsolated { $0.keep() })
     }
@@ -300,7 +303,7 @@ actor LocalService {
       let turns = service.pin.isHeld(by: node, records.directory.site(of: service)) ? nil : peers.turns
       let waited = await turns?.begin() ?? .zero
       // Without leases, a peer's silence lets the copy start. No peer was asked during this wait.
-      if peers.shared == nil { lastAnswer? += waited }
+      if !peers.hasLeases { lastAnswer? += waited }
       guard needsPermit else {
         turns?.end()
         break
@@ -317,7 +320,7 @@ actor LocalService {
       case .unknown(let silent) where isOverdue:
         let reason = "it may still run elsewhere, since \(silent) does not respond"
         permitDelay = NodeCopies.Delay(service: service.name, reason: reason, isLasting: false)
-        if peers.shared == nil { vacancy = .vacant }
+        if !peers.hasLeases { vacancy = .vacant }
       case .unknown: break
       case .unconfirmed(let former):
         let reason =

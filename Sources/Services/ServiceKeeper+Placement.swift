@@ -43,7 +43,7 @@ extension ServiceKeeper {
   /// Returns `nil` unless this is the service's chosen node.
   private func review(_ service: Service) async -> (ServicePlacement, ServicePlacement.Review)? {
     guard sites(of: service).nodes == [node], let seen = await kept[service.name]?.observation(),
-      lifecycle.phase == .open, !lifecycle.isSuspended, directory[service.name] == service,
+      lifecycle.phase == .open, !lifecycle.lacksLease, directory[service.name] == service,
       let placement = sites(of: service).placement, placement.node == node
     else { return nil }
     return (placement, placement.review(at: node, seen))
@@ -70,7 +70,7 @@ extension ServiceKeeper {
   }
 
   private func obstacle(toAdmitting name: ServiceName, id: Int) async -> String? {
-    guard lifecycle.phase == .open, !lifecycle.isSuspended else { return "it is not ready" }
+    guard lifecycle.phase == .open, !lifecycle.lacksLease else { return "it is not ready" }
     guard !lifecycle.hasHungDisk else { return "its disk does not respond" }
     guard directory[name]?.id == id, let copies = kept[name] else { return "it does not know the service yet" }
     return await copies.obstacleToStart(ifUnknown: "its file system does not respond")

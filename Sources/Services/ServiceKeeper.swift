@@ -88,7 +88,7 @@ package actor ServiceKeeper {
       let lingers = await isFinishing ? copies.canLinger(as: service) : false
       // From here on, `shutDown` decides when each copy stops.
       guard lifecycle.phase == .open else { return }
-      let isFenced = service.isFloating && lifecycle.isSuspended
+      let isFenced = service.isFloating && lifecycle.lacksLease
       let runsHere = !isFenced && (lingers || sites(of: service).nodes.contains(node))
       await copies.keep(runsHere ? service.count : 0, of: service, leaving: promised)
       promised = promised.adding(await copies.unclaimed)

@@ -24,6 +24,9 @@ package struct ServicePeers: Sendable {
 
   var live: [NodeName] { view.ownership.peers }
 
+  /// Whether every node that runs an unpinned `one` service has a lease. That is not so beside the previous release.
+  var hasLeases: Bool { shared != nil || !view.ownership.leaseholders.isEmpty }
+
   func copies(of name: ServiceName) async -> (copies: [CopyReport], isComplete: Bool) {
     let answers = await live.concurrentMap { [peers] peer -> [CopyReport]? in
       try? await peers.ask(peer, within: .seconds(2), "service \(name)") {
@@ -35,7 +38,7 @@ package struct ServicePeers: Sendable {
 
   /// Finds out whether another node runs a service or is about to.
   ///
-  /// With a shared store it queries every process that has a lease, whatever gossip says, since only those can have a copy.
+  /// It queries every process that may have a lease, whatever gossip says, since only those can have a copy.
   /// A pinned copy needs none, so the nodes of earlier pins must respond unless they have been forgotten.
   func vacancy(of service: Service, site: ServiceSite) async -> Vacancy {
     let (name, ownership) = (service.name, view.ownership)
@@ -46,7 +49,7 @@ package struct ServicePeers: Sendable {
       }
       if hasLeft != true { return hasLeft == nil ? .unconfirmed(former) : .occupied(former) }
     }
-    var others = live
+    var others = Set(live + ownership.leaseholders.map(\.nodeName)).subtracting([ownership.me.nodeName]).sorted()
     if let shared {
       guard let leases = try? await shared.peerLeases() else { return .unknown("the database") }
       others = leases.map(\.node)
@@ -57,11 +60,15 @@ package struct ServicePeers: Sendable {
     }
     let answers = await others.concurrentMap { peer -> Bool? in
       if let answer = await isOccupied(peer, by: name) { return answer }
-      return await askThirdNode(about: peer, name)
+      if let answer = await askThirdNode(about: peer, name) { return answer }
+      return shared == nil && view.ownership.isStopped(peer.member) ? false : nil
     }
     if let index = answers.firstIndex(where: { $0 == true }) { return .occupied(others[index]) }
     if let index = answers.firstIndex(where: { $0 == nil }) { return .unknown("node \(others[index])") }
     if await shared?.leaseLoss() != nil { return .unknown("the database") }
+    // A voter may have returned during the calls.
+    let unasked = view.ownership.leaseholders.subtracting(others.map(\.member) + [ownership.me])
+    if let node = unasked.first { return .unknown("node \(node)") }
     return .vacant
   }
 

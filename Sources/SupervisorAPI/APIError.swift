@@ -34,6 +34,9 @@ extension JSONRPCError {
     case .nodeNotReached(let node, let reason): self = .unreachable([node], reason, outcome: "not_done")
     case .callLost(let node, let reason): self = .unreachable([node], reason, outcome: "unknown")
     case .ownerUnreachable(let nodes, let reason): self = .unreachable(nodes, reason)
+    case .noMajority(let nodes): self = .unreachable(nodes, SupervisorError.noMajorityReason, outcome: "not_done")
+    case .nameHeld(let id, let nodes):
+      self = .unreachable(nodes, SupervisorError.heldNameReason(id), outcome: "unknown", job: id)
     case .moving(let id, let node):
       self = .unreachable([node], "job \(id) waits for the new owner of its runner", job: id)
     case .nodeUnavailable(let node?, let reason):
@@ -48,22 +51,6 @@ extension JSONRPCError {
       self = .conflict("Job \"\(id)\" has the same unique key", data: ["job": .string(id.rawValue)])
     case .store(let error): self.init(error)
     }
-  }
-
-  /// Builds the error for nodes that cannot be reached (-32005).
-  /// - Parameters:
-  ///   - outcome: `not_done` or `unknown`, for a call that was routed to a single node.
-  ///   - job: the job that the call was about. It exists, unless the outcome is unknown.
-  static func unreachable(
-    _ nodes: [NodeName], _ reason: String, outcome: String? = nil, job: JobID? = nil
-  ) -> JSONRPCError {
-    let names = nodes.map(\.rawValue)
-    var data: JSONObject = ["node": .string(names.first ?? ""), "nodes": .array(names.map(JSON.string))]
-    if let outcome { data["outcome"] = .string(outcome) }
-    if let job { data["job"] = .string(job.rawValue) }
-    return JSONRPCError(
-      code: ErrorCode.unreachable, message: "Cannot reach \(names.joined(separator: ", ")): \(reason)",
-      data: .object(data))
   }
 
   private init(_ error: JobStoreError) {

@@ -332,6 +332,9 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     tcp.reset()
   }
 
+  /// See `TCPStream.setResetsOnClose`.
+  package func setResetsOnClose(_ resets: Bool) { tcp.setResetsOnClose(resets) }
+
   /// Attempts to send close_notify, then closes the connection. Queued bytes are discarded.
   public func close() {
     guard !isClosed else { return }

@@ -44,6 +44,12 @@ extension Calls {
   static let reportLoss = Call<WorkLease, Void>("work.reportLoss")
   /// Identifies this process, for an owner that may have leased jobs to an earlier one.
   static let currentRun = Call<Void, NodeRun>("node.run")
+  /// Lists the numbers of the leases whose ends are in this node's spool, for an owner that has noticed its restart.
+  static let spooledLeases = Call<Void, [UInt64]>("work.spooled")
+
+  /// Returns those of the leases granted to this process that it has never received, and refuses them from now on.
+  static let disownLeases = Call<(NodeRun, [UInt64]), [UInt64]>("work.disown")
+
   package static let jobIsolation = Call<Void, NodeIsolation>("node.isolation")
   /// Reports on the node's automatic confinement, which it starts first if the argument is true.
   package static let confinement = Call<Bool, ConfinementReport>("node.confinement")
@@ -95,6 +101,12 @@ extension LocalLeases {
       return try await finish(lease, report, next: next)
     }
     calls.serve(Calls.reportLoss) { lease in try await self.finish(lease, AttemptReport(.expired)) }
+  }
+}
+
+extension ResultSpool {
+  package nonisolated func serve(in calls: inout CallTable) {
+    calls.serve(Calls.spooledLeases) { await self.endedLeases.map(\.number) }
   }
 }
 

@@ -52,6 +52,24 @@ struct ReapingTests {
     #expect(swim[name] == nil)
   }
 
+  @Test("a voter is remembered however long it is gone, but only with a store for each node", arguments: [true, false])
+  func voter(keepsVoters: Bool) {
+    var settings = GossipSettings.lan
+    settings.keepsVoters = keepsVoters
+    let (me, name) = (MemberName("me"), MemberName("gone"))
+    var swim = SWIM(
+      name: me, profile: MemberProfile(address: MemberAddress("me:1")), settings: settings, seed: 1, now: .zero)
+    _ = swim.record(
+      Record(kind: .voter, name: "gone", version: 1, author: me, body: Voters.State.voting.body), at: .zero)
+    var update = MemberUpdate(
+      name: name, state: .failed, incarnation: Incarnation(1), profile: MemberProfile(address: MemberAddress("g:1")),
+      source: MemberName("peer"))
+    update.age = Self.ages[0]
+    _ = swim.receive(Packet(updates: [update]), from: MemberAddress("p:1"), at: .zero)
+    _ = swim.advance(to: .seconds(601))
+    #expect((swim[name] != nil) == keepsVoters)
+  }
+
   @Test("a removal of any age ends an older claim")
   func oldRemoval() {
     var swim = SWIM(name: MemberName("me"), profile: MemberProfile(address: MemberAddress("me:1")), seed: 1, now: .zero)

@@ -458,6 +458,21 @@ struct BacklogTests {
     #expect(backlog.next()?.ticket == ticket(3))
   }
 
+  @Test func `a transfer holds back the jobs of lower priorities, and none of a higher one`() {
+    let transfer = Backlog.Transfer(runner: r, giver: NodeName(trusted: "n"))
+    var backlog = backlog(concurrency: 9)
+    for (position, priority) in [(1, 0), (50, 100), (70, 100), (90, 101)] {
+      backlog.insert(ticket(Int64(position), priority: priority))
+    }
+    backlog.transfers.begin(transfer)
+    backlog.transfers.expect(40, priority: 100, of: transfer)
+    #expect(backlog.next()?.ticket.position == 90 && backlog.next() == nil)
+    backlog.transfers.advance(transfer, to: 60, priority: 100)
+    #expect(backlog.next()?.ticket.position == 50 && backlog.next() == nil)
+    backlog.transfers.advance(transfer, to: 1, priority: 0)
+    #expect([backlog.next(), backlog.next()].map { $0?.ticket.position } == [70, 1])
+  }
+
   @Test("while jobs come from a former owner, nothing starts that is behind one that has not come")
   func transfer() {
     let transfer = Backlog.Transfer(runner: r, giver: NodeName(trusted: "n"))

@@ -39,9 +39,9 @@ struct ReadyJobsTests {
         let fits = { (needs: Backlog.Needs) in needs.shape!.resources.fits(in: room) }
         let allowed = model.filter { fits($0.needs) && $0.position <= limit }
         let first = allowed.min { (-$0.priority, $0.position) < (-$1.priority, $1.position) }
-        let oldest = ready.heads(upTo: limit, in: window, at: .now, where: fits).oldest
+        let oldest = ready.heads(upTo: StartLimit(position: limit), in: window, at: .now, where: fits).oldest
         #expect(oldest?.id == allowed.min { $0.position < $1.position }?.id)
-        let taken = ready.takeFirst(upTo: limit, in: window, at: .now, where: fits)
+        let taken = ready.takeFirst(upTo: StartLimit(position: limit), in: window, at: .now, where: fits)
         #expect(taken?.id == first?.id)
         model.removeAll { $0.id == first?.id }
         if let first { gone.append(first) }
@@ -59,7 +59,7 @@ struct ReadyJobsTests {
     _ = ready.allHeads(at: .now)
     var visits = 0
     for _ in 0..<100 {
-      _ = ready.takeFirst(upTo: .max, in: BacklogWindow(size: .max), at: .now) { _ in
+      _ = ready.takeFirst(upTo: .none, in: BacklogWindow(size: .max), at: .now) { _ in
         visits += 1
         return true
       }
@@ -72,7 +72,7 @@ struct ReadyJobsTests {
     ready.insert(sampleTicket(1))
     for position: Int64 in [3, 2] { ready.insert(sampleTicket(position) { $0.priority = 5 }) }
     let window = BacklogWindow(size: .max)
-    let order = (0..<4).compactMap { _ in ready.takeFirst(upTo: .max, in: window, at: .now) { _ in true }?.position }
+    let order = (0..<4).compactMap { _ in ready.takeFirst(upTo: .none, in: window, at: .now) { _ in true }?.position }
     #expect(order == [2, 1, 3])
   }
 

@@ -69,6 +69,14 @@ struct BacklogTests {
       #expect(try await store.countWaiting(of: [a], before: twin!, priority: 0, atMost: 100) == 8)
       #expect(try await store.countWaiting(of: [a], before: twin!, priority: 3, atMost: 100) == 1)
       #expect(try await store.waiting(of: a, limit: 3).map(\.rawValue) == ["0", "6", "8"])
+
+      func nextToMove(except ids: [Int]) async throws -> [String] {
+        let skipped = Set(ids.map { JobID(trusted: "\($0)") })
+        return try await store.nextToMove(of: a, limit: 2, except: skipped).map(\.rawValue)
+      }
+      #expect(try await nextToMove(except: []) == ["8", "18"])
+      #expect(try await nextToMove(except: [8, 18, 28, 38, 48]) == ["58"])
+      #expect(try await nextToMove(except: [8, 18, 28, 38, 48, 58]) == ["0", "6"])
     }
   }
 

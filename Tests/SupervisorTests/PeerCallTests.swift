@@ -204,6 +204,13 @@ import Testing
         Calls.inquire, NameInquiry(asker: other, since: mark, claims: [NameClaim(job), NameClaim(id: id)]))
     }
     try await node.call(Calls.settle, [id])
+    try await peer.returning([[other]]) {
+      try await node.call(
+        Calls.findHolders, (NameInquiry(asker: other, since: nil, claims: [NameClaim(job)]), among: [other]))
+    }
+    try await node.call(Calls.replaceNames, (other, NameList.active.rawValue, [7], true, false))
+    try await node.call(Calls.decline, ([DeclinedOffer(job: id, reason: "r")], of: runner))
+    try await peer.returning([7 as UInt64]) { try await node.call(Calls.spooledLeases) }
     try await peer.returning(SubmissionReceipt(errors: [nil], result: .success("s"), unchecked: [other])) {
       try await node.call(Calls.accept, ([job], .run))
     }
@@ -313,6 +320,7 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
   try await node.call(Calls.checkHealth)
   try await peer.returning(true) { try await node.call(Calls.stopWork, lease) }
   try await peer.returning(run) { try await node.call(Calls.currentRun) }
+  try await peer.returning([7 as UInt64]) { try await node.call(Calls.disownLeases, (run, [7, 8])) }
   let size = ResourceAmounts(["cpus": 500, "gpus": 1])
   try await peer.returning([LeasedJob]()) { try await node.call(Calls.takeSizedWork, (order, size: size)) }
   let load = ResourceLoad(total: size, used: ResourceAmounts(), enforcesMemory: true, spare: size)

@@ -1,6 +1,6 @@
 import Gossip
 
-// The kinds of replicated record. `Gossip` numbers its own: 1, 3, 8 and 9. A number is never reused.
+// The kinds of replicated record. `Gossip` numbers its own: 1, 3, 8, 9 and 89. A number is never reused.
 
 extension RecordKind {
   package static let key = RecordKind(rawValue: 2)
@@ -67,6 +67,7 @@ extension RecordKind {
   package static let table: [RecordKind: (reach: Reach, rule: RecordRule?)] = [
     .forgottenMember: (.members, nil),
     .isolatedMember: (.members, nil),
+    .voter: (.members, .keepingTombstones(days: 365)),
     .labels: (.members, .standard),
     .nodeResources: (.members, .standard),
     .health: (.members, RecordRule(droppedAt: { $0.version + 4 * 86_400_000 })),
@@ -118,6 +119,13 @@ extension RecordKind {
     .templateOwner: (.export, .standard),
     .templateTenure: (.export, Tenure.rule),
     .runnerTenure: (.export, Tenure.rule),
+  ]
+
+  /// The kinds that users define. With a store for each node, they change only with a majority.
+  package static let definitions: Set<RecordKind> = [
+    .key, .keyCreator, .joinToken, .tokenCreator, .runnerSettings, .runnerOwner, .runnerDefaults, .runnerDefaultsOwner,
+    .schedule, .scheduleOwner, .scheduleSource, .secret, .webhook, .webhookOwner, .service, .serviceOwner, .deployment,
+    .template, .templateOwner,
   ]
 
   /// The protocol floor is exported, and so is a kind that only a newer peer knows, since it may be a user's.

@@ -28,6 +28,12 @@ package struct RecordWriter: Sendable {
     let subjects = kinds.flatMap { kind in names.map { Record.Subject(kind: kind, name: $0) } }
     let result: Result<[Record], JSONRPCError>
     do throws(RecordsUnwritable) { result = try await keeper.change(each: subjects, decide) } catch {
+      if let minority = error.minority {
+        let effect = minority.isInEffect ? "the change is in effect here, but " : ""
+        throw .unreachable(
+          minority.missing.map { NodeName(trusted: $0.rawValue) }, effect + SupervisorError.noMajorityReason,
+          outcome: minority.isInEffect ? "unknown" : "not_done")
+      }
       throw .unavailable("the change cannot be saved: \(error.reason)", retryAfterMilliseconds: 1000)
     }
     _ = try result.get()

@@ -72,7 +72,7 @@ public struct RunnerOverrides: Hashable, Sendable {
     if settings.workers == .cluster, concurrency == nil, settings.concurrency == 1, !settings.isSerial {
       settings.concurrency = RunnerSettings.maximumConcurrency
     }
-    settings.leaseSeconds = leaseSeconds ?? settings.leaseSeconds
+    if let leaseSeconds { settings.leaseSeconds = leaseSeconds }
     settings.rate = rate ?? settings.rate
     settings.resources = resources ?? settings.resources
     settings.maxResources = maxResources ?? settings.maxResources

@@ -310,6 +310,13 @@ public struct Firing: Hashable, Sendable {
     return next
   }
 
+  /// Returns this firing with the one at `time` listed as owed by a node, and by no other.
+  package func owing(_ time: Int64, by node: MemberName) -> Firing {
+    var next = self
+    next.owed = (owed.filter { $0.time != time } + [Owed(node: node.rawValue, time: time)]).suffix(Self.maximumOwed)
+    return next
+  }
+
   /// The firing encoded as a record body.
   public var body: [UInt8] {
     var writer = WireWriter()

@@ -95,6 +95,15 @@ package final class Attempt: @unchecked Sendable {
     }
   }
 
+  /// Like `stop`, for a shutdown. A job that has exited keeps its result, and still delivers its files.
+  package func interrupt(_ reason: String) {
+    switch state {
+    case .running(let process) where process.assumeIsolated({ $0.hasSucceeded }): break
+    case .exited: break
+    case .preparing, .cancelled, .running: stop(reason)
+    }
+  }
+
   /// Kills the job because a lease has run out. A job that has exited keeps its result, and still uploads its files.
   package func fence(_ reason: String) {
     fenceReason = fenceReason ?? reason

@@ -376,6 +376,8 @@ public actor WorkExecution {
   /// Kills a job without a grace period.
   public func kill(_ lease: WorkLease, _ reason: String) async { leased[lease]?.stop(reason, kills: true) }
 
+  func interrupt(_ lease: WorkLease, _ reason: String) { leased[lease]?.interrupt(reason) }
+
   func fence(_ lease: WorkLease, _ reason: String) { leased[lease]?.fence(reason) }
 
   /// Whether a leased job has a process, or may yet get one.

@@ -101,8 +101,8 @@ package actor WorkLoop {
   package func interruptLeasedJobs(_ reason: String, kills: Bool) async {
     holdsReports = false
     for (lease, term) in terms {
-      if term.lapsedAt != nil { await lose(lease) }
-      if kills { await execution.kill(lease, reason) } else { await execution.stop(lease, reason) }
+      if term.lapsedAt != nil, kills { await lose(lease) }
+      if kills { await execution.kill(lease, reason) } else { await execution.interrupt(lease, reason) }
     }
   }
 

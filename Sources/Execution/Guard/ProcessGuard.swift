@@ -35,6 +35,9 @@ public actor ProcessGuard {
   private var mayHaveSurvivors = false
   /// When the guard process kills all jobs, unless the node renews its lease on a shared store first.
   private var killDeadline: ContinuousClock.Instant?
+  /// The launchers of the unpinned `one` services, and when it kills them unless a majority renews the node's lease.
+  private var exclusive: Set<Int32> = []
+  private var serviceDeadline: ContinuousClock.Instant?
   /// When it kills each job of another owner, by launcher.
   private var jobDeadlines: [Int32: (lease: WorkLease, end: ContinuousClock.Instant)] = [:]
 
@@ -81,11 +84,28 @@ public actor ProcessGuard {
   func addExempt(_ pid: Int32) {
     launchers.insert(pid)
     exempt.insert(pid)
+    exclusive.remove(pid)
     guardProcess?.stdin?.write(Array("*\(pid)\n".utf8))
   }
 
   /// Frees a launcher from the node's lease, unless it has finished.
   func exempt(ifRunning pid: Int32) { if launchers.contains(pid) { addExempt(pid) } }
+
+  /// Binds a service's launcher to `setServiceDeadline`, unless it has finished.
+  func bind(ifRunning pid: Int32) {
+    if launchers.contains(pid), exclusive.insert(pid).inserted, serviceDeadline != nil {
+      send(serviceDeadline, of: pid)
+    }
+  }
+
+  /// Sets the deadline at which the guard process kills the bound services; `nil` clears it. Jobs outlast it.
+  package func setServiceDeadline(to end: ContinuousClock.Instant?) {
+    guard exchange(&serviceDeadline, with: end) != end else { return }
+    for pid in exclusive { send(end, of: pid) }
+  }
+
+  /// When a service that is bound to the node's lease is killed, with either store.
+  var exclusiveDeadline: ContinuousClock.Instant? { serviceDeadline ?? killDeadline }
 
   /// How long to wait for EOF on a job's output pipes after its launcher has finished with it. What the pipes hold is
   /// read in any case; only a process outside the job can write more.
@@ -96,6 +116,7 @@ public actor ProcessGuard {
     if isFrozen { await waitUntilThawed() }
     launchers.remove(process.pid)
     exempt.remove(process.pid)
+    exclusive.remove(process.pid)
     jobDeadlines[process.pid] = nil
     guardProcess?.stdin?.write(Array("-\(process.pid)\n".utf8))
     if await process.hasSurvivors {
@@ -193,6 +214,7 @@ public actor ProcessGuard {
     for pid in launchers { child.stdin?.write(Array("+\(pid)\n".utf8)) }
     for pid in exempt { child.stdin?.write(Array("*\(pid)\n".utf8)) }
     for (pid, deadline) in jobDeadlines { send(deadline.end, of: pid) }
+    for pid in exclusive { send(serviceDeadline, of: pid) }
     if killDeadlineMilliseconds != nil { sendKillDeadline() }
     if restartDeadline != nil { setRestartDeadline(to: restartDeadline) }
     replacement = Task(executorPreference: loop) { await self.replaceGuardProcess(after: child) }

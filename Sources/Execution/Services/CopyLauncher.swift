@@ -29,7 +29,7 @@ struct CopyLauncher: Sendable {
 
   /// Whether another node may be running the program by now.
   func isFenced(_ program: CopyProgram) -> Bool {
-    program.isExclusive && processes.assumeIsolated { $0.isPastKillDeadline }
+    program.isExclusive && processes.assumeIsolated { $0.exclusiveDeadline.map { $0 <= .now } == true }
   }
 
   /// Returns why `prepare` or `launch` would fail, as far as that is known without a launch.
@@ -212,13 +212,19 @@ struct CopyLauncher: Sendable {
   ) throws(UVError) -> JobProcess {
     var order = order
     let isExclusive = setup.program.isExclusive
-    if isExclusive { order.deadline = processes.assumeIsolated { $0.deadlineMilliseconds(orEarlier: nil) } }
+    if isExclusive {
+      order.deadline = processes.assumeIsolated { $0.deadlineMilliseconds(orEarlier: $0.exclusiveDeadline) }
+    }
     let process = try processes.gate.spawn { () throws(UVError) in
       try JobProcess(
         order, job: setup.program.job.id, in: setup.workspace.path, readsInput: readsInput, by: launcher, group: group,
         maxOutputBytes: 1000, killGrace: grace, on: workspaces.loop, mask: setup.mask, onExec: onExec)
     }
-    processes.assumeIsolated { isExclusive ? $0.add(process.pid) : $0.addExempt(process.pid) }
+    processes.assumeIsolated {
+      guard isExclusive else { return $0.addExempt(process.pid) }
+      $0.add(process.pid)
+      $0.bind(ifRunning: process.pid)
+    }
     return process
   }
 }

@@ -138,6 +138,12 @@ package actor ServiceCopy {
     if let pid = facts.launcher { launcher.processes.assumeIsolated { $0.exempt(ifRunning: pid) } }
   }
 
+  /// Makes the copy end with the lease that a majority grants the node, without a restart.
+  package func bindToLease() {
+    program.isExclusive = true
+    if let pid = facts.launcher { launcher.processes.assumeIsolated { $0.bind(ifRunning: pid) } }
+  }
+
   /// This setting changes without a new copy.
   package func setHealthyAfter(_ time: Duration) { program.healthyAfter = time }
 

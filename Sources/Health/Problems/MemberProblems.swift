@@ -7,7 +7,7 @@ struct MemberProblems: NodeComponent, ProblemDetector {
   let membership: Membership
 
   func problems(in check: ProblemCheck) async -> [Problem] {
-    await failed(among: Array(view.ownership.members.values)) + brokenLinks()
+    await failed(among: Array(view.ownership.members.values)) + brokenLinks() + membership.ownership.problems()
   }
 
   func failed(among members: [Member]) async -> [Problem] {

@@ -31,17 +31,15 @@ extension HealthGossip: ProblemDetector {
   }
 }
 
-extension ClusterWorker: ProblemDetector {
-  package func problems(in check: ProblemCheck) async -> [Problem] { await heldResults().map { [$0] } ?? [] }
-}
-
-/// Finds the results of worker services that cannot be delivered.
-struct SpooledResults: ProblemDetector {
+/// Finds the results that cannot be delivered.
+struct SpooledResults: NodeComponent, ProblemDetector {
   let spool: ResultSpool
-  let node: NodeName
+  let core: NodeCore
 
   func problems(in check: ProblemCheck) async -> [Problem] {
-    guard check.outage == nil, let held = await spool.problem(of: node) else { return [] }
+    guard check.outage == nil, let held = await spool.problem(of: node, isPresent: { view.isPresent($0.member) }) else {
+      return []
+    }
     return [held]
   }
 }

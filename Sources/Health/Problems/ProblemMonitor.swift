@@ -39,7 +39,7 @@ package actor ProblemMonitor: NodeActor {
       parts + [
         UnservedQueues(core, router, reasons, leases), members, self.schedules, StoreProblems(core: core),
         JobProblems(core: core), StuckJobs(core), UnavailableRunners(core, router), stoppedRunners,
-        BlockedRunners(core, reasons), SpooledResults(spool: spool, node: core.node),
+        BlockedRunners(core, reasons), SpooledResults(spool: spool, core: core),
       ]
   }
 

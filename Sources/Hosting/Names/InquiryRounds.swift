@@ -11,6 +11,12 @@ package struct NameFindings: Sendable {
   package var obstacles: [Int: [(node: NodeName, obstacle: NameObstacle)]] = [:]
   /// The members that were not asked or did not reply.
   package var unchecked: Set<NodeName> = []
+  /// Those of them that may hold each claim's id or key, by the index of the claim.
+  package var holders: [Int: [NodeName]] = [:]
+  /// Whether `holders` is known, which takes a cluster whose members all keep each other's names.
+  package var knowsHolders = true
+  /// Set unless a majority has replied.
+  package var missingVoters: [NodeName]?
 
   /// The nodes that have this obstacle to a claim.
   func nodes(with obstacle: NameObstacle, at index: Int) -> [NodeName] {
@@ -40,7 +46,13 @@ actor InquiryRounds: NodeActor {
   /// The peers that are not asked, with the incarnation that failed to reply. A restart ends that at once.
   private var silent: [NodeName: Incarnation] = [:]
 
-  init(_ core: NodeCore) { self.core = core }
+  private let ofPeers: PeerNames
+  /// When a round has last gone without a majority. The rounds behind it do not wait again.
+  private var lastShortfall: ContinuousClock.Instant?
+
+  init(_ core: NodeCore, _ ofPeers: PeerNames) { (self.core, self.ofPeers) = (core, ofPeers) }
+
+  var voters: MajorityKeeper? { view.cluster?.assumeIsolated { $0.majorityKeeper } }
 
   /// A peer that takes longer counts as unreachable until it replies again.
   private var timeout: Duration { max(.seconds(1), (view.cluster?.configuration.settings.probeTimeout ?? .zero) * 2) }
@@ -58,27 +70,81 @@ actor InquiryRounds: NodeActor {
       if !exchange(&isSending, with: true) { core.tasks.start { await self.sendAll() } }
       let findings = await promise.value()
       if !findings.unchecked.isEmpty { all.unchecked.formUnion(findings.unchecked) }
-      if findings.obstacles.isEmpty { continue }
-      for index in 0..<part.count { all.obstacles[start + index] = findings.obstacles[offset + index] }
+      if !findings.knowsHolders { all.knowsHolders = false }
+      all.missingVoters = all.missingVoters ?? findings.missingVoters
+      if findings.obstacles.isEmpty, findings.holders.isEmpty { continue }
+      for index in 0..<part.count {
+        all.obstacles[start + index] = findings.obstacles[offset + index]
+        all.holders[start + index] = findings.holders[offset + index]
+      }
     }
     return all
   }
 
   private func sendAll() async {
     while let round = unsent.popFirst() {
-      var outcome = await send(round.claims)
-      // The first inquiry of a process only yields its mark. Repeating it here keeps later claims from overtaking.
-      if !outcome.isComplete { outcome = await send(round.claims) }
-      round.findings.resolve(outcome.findings)
+      let start = ContinuousClock.now
+      let waits = lastShortfall.map { $0.duration(to: start) > .seconds(1) } ?? true
+      var findings = await sendCompletely(round.claims, skipsSilent: true)
+      while findings.missingVoters != nil, waits, await voters?.mayWait(since: start) == true,
+        (try? await core.loop.sleep(for: .milliseconds(20))) != nil
+      {
+        findings = await sendCompletely(round.claims, skipsSilent: false)
+      }
+      if findings.missingVoters != nil, waits { lastShortfall = .now }
+      round.findings.resolve(findings)
     }
     isSending = false
   }
 
-  private func send(_ claims: [NameClaim]) async -> (findings: NameFindings, isComplete: Bool) {
+  private func sendCompletely(_ claims: [NameClaim], skipsSilent: Bool) async -> NameFindings {
+    var outcome = await send(claims, skipsSilent: skipsSilent)
+    // The first inquiry of a process only yields its mark. Repeating it here keeps later claims from overtaking.
+    if !outcome.isComplete { outcome = await send(claims, skipsSilent: skipsSilent) }
+    guard let voters, await voters.isActive else {
+      outcome.findings.knowsHolders = false
+      return outcome.findings
+    }
+    // A member whose disk hangs cannot reply, but it stores no job either.
+    let ownership = view.ownership
+    let unwritable = ownership.impaired.filter { $1.grade == .cannotWrite && ownership.isPresent($0) }.keys
+    var responders = outcome.responders
+    if !outcome.findings.unchecked.isEmpty, await voters.shortfall(of: responders.union(unwritable)) == nil {
+      responders = await findHolders(of: claims, asking: responders, in: &outcome.findings)
+    }
+    outcome.findings.missingVoters = await voters.shortfall(of: responders.union(unwritable))?.missing.map(\.nodeName)
+    return outcome.findings
+  }
+
+  /// Asks this node and its peers which of the unchecked members have asked for the names earlier.
+  /// - Returns: the peers that have replied.
+  private func findHolders(of claims: [NameClaim], asking peers: Set<MemberName>, in findings: inout NameFindings) async
+    -> Set<MemberName>
+  {
+    let (unchecked, asked, limit) = (findings.unchecked.sorted(), Array(peers), timeout)
+    let inquiry = NameInquiry(asker: node, since: nil, claims: claims)
+    let replies = await asked.concurrentMap { peer in
+      try? await self.peers.ask(peer.nodeName, within: limit, "a check of job ids") {
+        try await $0.call(Calls.findHolders, (inquiry, among: unchecked))
+      }
+    }
+    // Without its own lists, this node cannot tell that any name is free.
+    let own = (try? await ofPeers.holders(of: claims, among: unchecked)) ?? claims.map { _ in unchecked }
+    for reply in replies.compactMap(\.self) + [own] {
+      for (index, holders) in zip(claims.indices, reply) where !holders.isEmpty {
+        findings.holders[index] = Set(holders).union(findings.holders[index] ?? []).sorted()
+      }
+    }
+    return Set(zip(asked, replies).filter { $1 != nil }.map(\.0))
+  }
+
+  private func send(_ claims: [NameClaim], skipsSilent: Bool) async -> (
+    findings: NameFindings, responders: Set<MemberName>, isComplete: Bool
+  ) {
     var (findings, isComplete) = (NameFindings(), true)
     var asked: [Member] = []
     for member in view.ownership.members.values where member.name != node.member {
-      if member.isPresent, silent[member.nodeName] != member.incarnation {
+      if member.isPresent, !skipsSilent || silent[member.nodeName] != member.incarnation {
         asked.append(member)
       } else if member.isPresent, await isSettling(member) {
         asked.append(member)
@@ -100,7 +166,7 @@ actor InquiryRounds: NodeActor {
       isComplete = false
       for index in claims.indices { findings.obstacles[index, default: []].append((peer, .busy)) }
     }
-    return (findings, isComplete)
+    return (findings, Set(zip(asked, replies).lazy.filter { $1 != nil }.map(\.0.name)), isComplete)
   }
 
   private func inquire(_ member: Member, _ claims: [NameClaim]) async throws(SupervisorError) -> NameReply {
@@ -127,10 +193,12 @@ actor InquiryRounds: NodeActor {
   // MARK: Silent peers
 
   private func noteSilence(of member: Member) {
-    guard !Task.isCancelled else { return }
-    silent[member.nodeName] = member.incarnation
+    guard !Task.isCancelled, silent.updateValue(member.incarnation, forKey: member.nodeName) != member.incarnation
+    else {
+      return
+    }
     core.logger.notice(
-      "accepting jobs without checking their ids at a member that does not reply",
+      "a member does not reply to checks of job ids; they continue without it",
       metadata: ["node": "\(member.nodeName)"])
     core.tasks.start { await self.probe(member) }
   }

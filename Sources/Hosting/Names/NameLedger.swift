@@ -49,6 +49,9 @@ struct NameLedger: Sendable {
 
   var hasReservations: Bool { !reservations.isEmpty }
 
+  /// The names that are pending.
+  var reserved: [ExclusiveName] { Array(tickets.keys) }
+
   // MARK: The creator
 
   /// Notes names as pending. Ask the peers afterwards.

@@ -19,12 +19,17 @@ package actor NameReservations: NodeActor {
   private let staged: StagedJobs
   private let rounds: InquiryRounds
   private var ledger: NameLedger
+  package nonisolated let ofPeers: PeerNames
+  /// Signalled when this node asks for a unique key.
+  nonisolated let keyUses: ChangeSignal
 
   init(_ core: NodeCore, _ store: any JobNameStore, _ staged: StagedJobs) {
     self.core = core
     self.store = store
     self.staged = staged
-    rounds = InquiryRounds(core)
+    ofPeers = PeerNames(core)
+    keyUses = ChangeSignal(on: core.loop)
+    rounds = InquiryRounds(core, ofPeers)
     ledger = NameLedger(node: core.node, process: .random(in: 0 ... .max))
   }
 
@@ -34,6 +39,7 @@ package actor NameReservations: NodeActor {
   /// busy, and must `release` the reservation.
   package func reserve(_ claims: [NameClaim]) async -> Reservation {
     let ticket = ledger.reserve(claims.count == 1 ? claims[0].names : claims.flatMap(\.names))
+    if claims.contains(where: { $0.key != nil }) { keyUses.signal() }
     var (waited, pause) = (Duration.zero, RetryDelay(from: .milliseconds(1), upTo: .milliseconds(100)))
     while true {
       var findings = await rounds.ask(claims)
@@ -56,6 +62,20 @@ package actor NameReservations: NodeActor {
   package nonisolated func release(_ reservation: Reservation) {
     assumeIsolated { $0.ledger.release(reservation.ticket) }
   }
+
+  /// Tells the peers of jobs that arrive from another node.
+  package func announce(_ jobs: [Job]) async {
+    let claims = jobs.map { NameClaim($0) }
+    if claims.contains(where: { $0.key != nil }) { keyUses.signal() }
+    if view.ownership.supportsAll(.majority) { _ = await rounds.ask(claims) }
+  }
+
+  /// The names of the jobs that are about to be stored here.
+  var unstored: [ExclusiveName] {
+    ledger.reserved + staged.assumeIsolated { $0.incoming.jobs }.flatMap { NameClaim($0).names }
+  }
+
+  var unstoredKeys: [ExclusiveName] { unstored.filter { if case .key = $0 { true } else { false } } }
 
   // MARK: Jobs that leave
 
@@ -92,6 +112,7 @@ package actor NameReservations: NodeActor {
   /// steps: pending or staged, then stored, then departed.
   func answer(_ inquiry: NameInquiry) async throws(SupervisorError) -> NameReply {
     let claims = inquiry.claims
+    remember(inquiry)
     var obstacles = stagedObstacles(to: claims)
     if ledger.hasReservations {
       for index in claims.indices where !ledger.contest(claims[index].names, by: inquiry.asker) {
@@ -104,6 +125,13 @@ package actor NameReservations: NodeActor {
       for index in claims.indices where !departed.isDisjoint(with: claims[index].names) { obstacles[index] = .busy }
     }
     return NameReply(mark: ledger.mark, isComplete: departed != nil, obstacles: obstacles)
+  }
+
+  private func remember(_ inquiry: NameInquiry) {
+    ofPeers.assumeIsolated { $0.note(inquiry.claims, of: inquiry.asker) }
+    rounds.assumeIsolated { $0.voters }?.assumeIsolated {
+      $0.noteNewJobs(inquiry.claims.count, of: inquiry.asker.member)
+    }
   }
 
   private func stagedObstacles(to claims: [NameClaim]) -> [Int: NameObstacle] {

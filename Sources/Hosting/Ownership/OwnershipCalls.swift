@@ -18,6 +18,9 @@ extension Calls {
   /// Offers the head of the backlog to the runner's new owner and reports which jobs still run here. Waits until there
   /// is a job to offer or a change to report. A node that is stopping also offers the jobs that run on peers and workers.
   static let transfer = Call<TransferRequest, TransferOffer>("transfer.release")
+  /// Tells a giver which of a runner's offered jobs the caller cannot take.
+  static let decline = Call<([DeclinedOffer], RunnerName), Void>("transfer.decline")
+
   /// Commits the transfer of jobs that the receiver has persisted, provided they are unchanged since the offer. The
   /// receiver calls it on the giver; it has nothing to do with the claim of a runner.
   /// - Returns: for each transfer id, whether the job was moved; if not, it never will be under that transfer id.
@@ -26,6 +29,12 @@ extension Calls {
   static let confirm = Call<[TransferID], Void>("$s10Supervisor04NodeA0C7confirmyySayAA10TransferIDVGYaKFTE")
   /// Reports which ids and unique keys are taken here, to a peer that is about to write jobs with them.
   static let inquire = Call<NameInquiry, NameReply>("names.inquire")
+  /// Returns, for each claim, those of some unreachable nodes that have asked for its id or key.
+  static let findHolders = Call<(NameInquiry, [NodeName]), [[NodeName]]>("names.holders")
+
+  /// Takes a page of a peer's `NameList`, and whether it is the first and the last.
+  static let replaceNames = Call<(NodeName, Int, [UInt64], Bool, Bool), Void>("names.replace")
+
   /// Notifies this node that a peer has other jobs with these ids, to which its own should give way.
   static let settle = Call<[JobID], Void>("names.settle")
 
@@ -58,9 +67,17 @@ extension CallTable {
     serve(Calls.transfer) { request in
       try await transfers?.giver.release(request) ?? TransferOffer(waiting: .empty)
     }
+    serve(Calls.decline) { offers, runner in await transfers?.giver.strand(offers, of: runner) }
     serve(Calls.claim) { ids in await transfers?.giver.claim(ids) ?? ids.map { _ in false } }
     serve(Calls.confirm) { ids in try await transfers?.receiver.confirm(ids) }
     serve(Calls.inquire) { inquiry in try await transfers?.names.answer(inquiry) ?? NameReply() }
+    serve(Calls.findHolders) { inquiry, nodes in
+      try await transfers?.names.ofPeers.holders(of: inquiry.claims, among: nodes) ?? []
+    }
+    serve(Calls.replaceNames) { peer, list, hashes, isFirst, isLast in
+      guard let list = NameList(rawValue: list) else { return }
+      try await transfers?.names.ofPeers.replace(list, of: peer, with: hashes, isFirst: isFirst, isLast: isLast)
+    }
     serve(Calls.settle) { ids in await transfers?.duplicates.resolver.settle(ids) }
   }
 }

@@ -10,11 +10,15 @@ package protocol RunnerOwnership: Sendable {
 
   /// Kills the processes of the node's previous run and recovers its state. No job starts yet.
   /// - Parameter isStandalone: whether the node has no cluster, so that nobody else can own the configured runners.
-  func recover(isStandalone: Bool, adopting adopted: AdoptedAttempts?) async throws(SupervisorError)
+  func recover(isStandalone: Bool, adopting adopted: AdoptedAttempts?, results: any UnrecordedResults)
+    async throws(SupervisorError)
   /// What saves the members and claims across restarts; `nil` if the store knows all runners itself.
   func membershipKeeper(of cluster: ClusterNode) async -> MembershipKeeper?
   /// Adds the runners that only the store knows to the view. An open node reports any others as nonexistent.
   func learnRunners() async throws(SupervisorError)
+  /// Begins what has to run beside a cluster, once the node knows its members.
+  func join(_ cluster: ClusterNode) async
+
   /// Returns the placement actions to carry out when the node opens, before its runners start taking jobs.
   /// - Parameter address: where peers reach the node; `nil` without a cluster.
   func open(at address: String?) async -> [PlacementAction]
@@ -63,6 +67,9 @@ package protocol RunnerOwnership: Sendable {
   func endLease(ofDead name: NodeName) async throws(SupervisorError) -> Bool
   /// Throws `moving` for a job that is in transit between two stores.
   func refuseIfMoving(_ id: JobID) throws(SupervisorError)
+  /// Whether a job of a released runner stays here because it cannot move.
+  func isStranded(_ job: Job) async -> Bool
+
   /// Waits briefly for the jobs that are in transit to this node, which neither store may list meanwhile.
   /// - Returns: whether they have arrived.
   func waitForArrivals(of runner: RunnerName?) async -> Bool
@@ -78,9 +85,18 @@ package protocol RunnerOwnership: Sendable {
   /// a shared store must first read that store again.
   func dataUsers(among members: [Member]) async throws(SupervisorError) -> [Member]
   func status() async -> OwnershipStatus
+  func problems() async -> [Problem]
   /// What happens to this node's runners when no peer can call it for long (`ClusterView.lastingIsolation`), as text
   /// for operators; `nil` if there is nothing to report.
   var isolationOutcome: String? { get }
+}
+
+/// The results of a node's own jobs that its previous run could not record.
+package protocol UnrecordedResults: Sendable {
+  /// The jobs that may have one.
+  var jobs: [JobID] { get async }
+  /// Records those whose attempts the store still lists as running.
+  func replay() async
 }
 
 /// The part of `ClusterStatus` that depends on the kind of ownership.

@@ -94,6 +94,7 @@ package actor PlacementLoop: NodeActor {
       guard (try? await core.loop.sleep(for: .milliseconds(100))) != nil, await !cluster.isClosed else { return }
     }
     await hosting.health.check()
+    await ownership.join(cluster)
     await hosting.reclaim()
     guard core.lifecycle.phase == .joining else { return }
     await open(at: await cluster.member(node.member)?.profile.address.rawValue ?? "")
@@ -154,7 +155,7 @@ package actor PlacementLoop: NodeActor {
         view.setIsolated(await cluster.isolatedMembers)
         await hosting.health.read()
       }
-      if core.lifecycle.isSuspended { continue }
+      if core.lifecycle.lacksLease { continue }
       await carryOut(await ownership.failovers())
       let pinned = await hosting.pinned
       let placements = await placements()

@@ -35,7 +35,9 @@ public struct RunnerSettings: Hashable, Sendable {
   /// Who executes its jobs.
   public var workers = RunnerWorkers.local
   /// How long a remote worker's lease lasts without renewal, within `JobLease.lengths`.
-  public var leaseSeconds = 60
+  public var leaseSeconds = 60 { didSet { isLeaseStated = true } }
+  /// Whether `leaseSeconds` was chosen, and so also applies to nodes and their worker services with SQLite.
+  package private(set) var isLeaseStated = false
   /// How often it may start a job; `nil` for no limit.
   public var rate: StartRate?
   /// What each job needs on a node.

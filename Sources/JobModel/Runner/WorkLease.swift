@@ -163,6 +163,8 @@ public struct WorkRequest: Hashable, Sendable {
   public var executors: Set<ExecutorName>?
   /// The features that the worker supports.
   package var features: JobFeatures = []
+  /// Set if the worker is a service of a cluster's node, which spools its results and takes it along in a crash.
+  package var host: NodeRun?
   /// The maximum number of jobs to lease, at least 1.
   public var limit = 1
   /// How long to wait for the first job, in milliseconds.

@@ -1,5 +1,14 @@
 /// What a shared store keeps besides jobs and runners, so that nothing is lost with a node.
 package protocol ClusterStore: SharedJobStore, FullJobStore, RunningRowStore {
+  /// The length of this process's lease.
+  nonisolated var nodeLease: Duration { get }
+
+  /// Like `begin`, and takes over those of these jobs that this node's previous run has executed itself.
+  func begin(keeping jobs: [JobID]) async throws(JobStoreError)
+
+  /// Leaves the lease in place when the store closes, so that this node's jobs wait for its next run.
+  func keepLease() async
+
   /// Returns the store's random identity, which copies share, and whether a process has registered in it.
   func identify(session: Int64) async throws(JobStoreError) -> (identity: String, hasSession: Bool)
 

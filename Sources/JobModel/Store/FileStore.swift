@@ -67,6 +67,8 @@ package protocol FileStore: Sendable {
   func put(_ chunks: [[UInt8]], for runner: RunnerName) async throws(JobStoreError)
   /// Stores a set, or else returns the chunks that its runner has not uploaded.
   func commit(_ set: FileSet) async throws(JobStoreError) -> [String]
+  /// Deletes chunks that were put for a set which will not be committed, unless something else needs them.
+  func discard(_ names: [String], of runner: RunnerName) async throws(JobStoreError)
   func fileSet(_ id: String) async throws(JobStoreError) -> FileSet?
   /// Restarts the time for which a set is kept without a job, and returns whether the runner has it.
   func retain(_ id: String, of runner: RunnerName) async throws(JobStoreError) -> Bool

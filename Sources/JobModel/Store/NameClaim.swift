@@ -79,6 +79,15 @@ package protocol JobNameStore: EmbeddedJobStore {
   /// - Parameter cursor: the `next` of the previous page; `Int64.max` for the first.
   func ids(before cursor: Int64, limit: Int) async throws(JobStoreError) -> (ids: [JobID], next: Int64?)
 
+  /// Like `ids`, with the jobs' unique keys.
+  func names(before cursor: Int64, limit: Int) async throws(JobStoreError) -> (names: [ExclusiveName], next: Int64?)
+
+  /// Lists the unique keys of the unfinished jobs.
+  func activeKeys() async throws(JobStoreError) -> [ExclusiveName]
+
+  /// Lists the queued jobs that a transfer offers next: the oldest ones or, before them, any of a higher priority.
+  func nextToMove(of runner: RunnerName, limit: Int, except: Set<JobID>) async throws(JobStoreError) -> [JobID]
+
   /// Frees the id of a job that is not running, and logs that, in one transaction.
   /// - Parameter renamed: the job under its new id, which keeps its state, history and output; `nil` deletes it.
   /// - Throws: `contended` if the job has changed since `record` was read, or the new id is taken.

@@ -39,6 +39,9 @@ public struct PeerLease: Hashable, Sendable {
   /// Returns how long a holder may work after a renewal: 80% of `length`, so it stops before peers may take over.
   public static func workingTime(of length: Duration) -> Duration { length - length / 5 }
 
+  /// Long enough for a restart of the database, or a failover.
+  public static let defaultLength = Duration.seconds(120)
+
   package static let longestRenewalInterval = Duration.seconds(5)
   /// The largest `lease_seconds` that a node may be configured with.
   package static let maximumSeconds = 600

@@ -22,6 +22,8 @@ extension SupervisorError: WireError {
     case .outOfScope(let id): writer.addCase(13, id)
     case .leaseOver(let id): writer.addCase(14, id)
     case .duplicate(let id): writer.addCase(15, id)
+    case .noMajority(let nodes): writer.addCase(16, nodes)
+    case .nameHeld(let id, let nodes): writer.addCase(17, id, nodes)
     case .store(let error): writer.addCase(11, error)
     }
   }
@@ -43,6 +45,8 @@ extension SupervisorError: WireError {
     case 14: self = .leaseOver(try reader.value())
     case 12: self = .nodeNotReached(try reader.value(), try reader.value())
     case 15: self = .duplicate(of: try reader.value())
+    case 16: self = .noMajority(try reader.value())
+    case 17: self = .nameHeld(try reader.value(), by: try reader.value())
     default: throw MalformedWire("an unknown error")
     }
   }

@@ -13,8 +13,9 @@ extension WorkRequest: WireValue {
     writer.add(executors.map { $0.sorted() })
     writer.add(limit)
     writer.add(waitMilliseconds)
-    // An optional trailing field, which older nodes ignore.
-    if !features.isEmpty { writer.addInteger(features.rawValue) }
+    // Optional trailing fields, which older nodes ignore.
+    if !features.isEmpty || host != nil { writer.addInteger(features.rawValue) }
+    if let host { writer.add(host) }
   }
   public init(from reader: inout WireReader) throws(MalformedWire) {
     self.init(runner: try reader.value(), worker: try reader.value())
@@ -22,6 +23,7 @@ extension WorkRequest: WireValue {
     limit = try reader.value()
     waitMilliseconds = try reader.value()
     if reader.remaining > 0 { features = JobFeatures(rawValue: try reader.integer()) }
+    if reader.remaining > 0 { host = try reader.value(NodeRun.self) }
     guard limit > 0, waitMilliseconds >= 0 else { throw MalformedWire("a fetch with an invalid limit or wait") }
   }
 }

@@ -75,6 +75,10 @@ package actor LocalJobs: NodeActor {
       await ownership.holdRunningJobs(of: record.job.runner)
       record = try await ordinaryRecord(id, scope)
     }
+    if !record.status.isFinal, await ownership.isStranded(record.job) {
+      if let error = await local.ends.fail([id], "stopped", .stopped) { throw .store(error) }
+      return
+    }
     let runner = try await runner(of: record, scope)
     guard record.status == .running else { return try await runner.stop(id) }
     try await notingSlowStop(of: [record.job]) { () async throws(SupervisorError) in try await runner.stop(id) }
@@ -88,7 +92,7 @@ package actor LocalJobs: NodeActor {
   private func delete(_ record: JobRecord) async throws(SupervisorError) {
     let id = record.job.id
     if let runner = await local.runners[record.job.runner] { return try await runner.delete(id) }
-    try await refuseIfMoving(record)
+    if await !ownership.isStranded(record.job) { try await refuseIfMoving(record) }
     try await mappingStoreErrors(await core.store.delete(id))
   }
 

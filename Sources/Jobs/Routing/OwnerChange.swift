@@ -52,14 +52,6 @@ extension SupervisorError {
     default: false
     }
   }
-
-  /// Whether the node could not be called, or was lost during the call.
-  package var isUnreachable: Bool {
-    switch self {
-    case .nodeNotReached, .callLost, .ownerUnreachable: true
-    default: false
-    }
-  }
 }
 
 extension Router {

@@ -36,7 +36,7 @@ package final class ClusterAdmission: NodeComponent {
       let isMoving = verdicts.contains { if case .refused(.moving) = $0 { true } else { false } }
       guard isMoving, !findings.isBusy, waited < NameReservations.patience, !Task.isCancelled else {
         defer { finish(reservation) }
-        UncheckedMembers.note(findings.unchecked)
+        if !findings.knowsHolders { UncheckedMembers.note(findings.unchecked) }
         return try await write(verdicts)
       }
       names.release(reservation)
@@ -57,23 +57,29 @@ package final class ClusterAdmission: NodeComponent {
     let reservation = await names.reserve([NameClaim(key: key)])
     defer { names.release(reservation) }
     for case (_, .keyHolder(let holder)) in reservation.findings.obstacles[0] ?? [] { throw .duplicate(of: holder) }
+    if let missing = reservation.findings.missingVoters { throw .noMajority(missing) }
+    if let holders = reservation.findings.holders[0] { throw .nameHeld(job.id, by: holders) }
     if reservation.findings.isBusy { throw .store(.contended) }
-    UncheckedMembers.note(reservation.findings.unchecked)
+    if !reservation.findings.knowsHolders { UncheckedMembers.note(reservation.findings.unchecked) }
     try await write()
   }
 
   private func verdicts(on jobs: [Job], starts: Bool, _ findings: NameFindings) async -> [Verdict] {
-    guard !findings.obstacles.isEmpty else { return jobs.map { _ in .local } }
+    if let missing = findings.missingVoters { return jobs.map { _ in .refused(.noMajority(missing)) } }
+    guard !findings.obstacles.isEmpty || !findings.holders.isEmpty else { return jobs.map { _ in .local } }
     return await Array(jobs.indices).concurrentMap(atOnce: 64) { index -> Verdict in
-      guard let obstacles = findings.obstacles[index] else { return .local }
-      do throws(SupervisorError) { return try await self.verdict(on: jobs[index], starts: starts, obstacles) } catch {
+      let (obstacles, holders) = (findings.obstacles[index] ?? [], findings.holders[index] ?? [])
+      if obstacles.isEmpty, holders.isEmpty { return .local }
+      do throws(SupervisorError) {
+        return try await self.verdict(on: jobs[index], starts: starts, obstacles, holders)
+      } catch {
         return .refused(error)
       }
     }
   }
 
   private func verdict(
-    on job: Job, starts: Bool, _ obstacles: [(node: NodeName, obstacle: NameObstacle)]
+    on job: Job, starts: Bool, _ obstacles: [(node: NodeName, obstacle: NameObstacle)], _ holders: [NodeName]
   ) async throws(SupervisorError) -> Verdict {
     for case (let peer, .busy) in obstacles { throw .moving(job.id, to: peer) }
     var refusal: SupervisorError?
@@ -90,6 +96,14 @@ package final class ClusterAdmission: NodeComponent {
       throw refusal
     }
     for case (_, .keyHolder(let holder)) in obstacles { throw .duplicate(of: holder) }
+    guard holders.allSatisfy({ mayRestart(job, lostWith: $0) }) else { throw .nameHeld(job.id, by: holders) }
     return .local
+  }
+
+  /// A deployment does not wait for a node that has stopped during its migration. On a silent one, that may still run.
+  private func mayRestart(_ job: Job, lostWith holder: NodeName) -> Bool {
+    let ownership = view.ownership
+    return job.callerID.isExactly(Deployment.migrationCaller) && ownership.isStopped(holder.member)
+      && !ownership.silent.contains(holder.member)
   }
 }

@@ -10,6 +10,8 @@ package struct NodeStatus: Sendable {
   package var isDraining = false
   /// `nil` if the node is down and has not reported them.
   package var holdings: NodeHoldings?
+  /// About how many queued and running jobs a node had when it went down without reporting its holdings.
+  package var unfinishedJobs: Int?
   /// Why it does not become idle by itself, and what to do.
   package var obstacle: String?
 
@@ -80,6 +82,9 @@ package actor ClusterMaintenance: NodeActor {
     if !member.isPresent {
       status.holdings =
         routing.reader(of: target) == target ? await view.cluster?.departure(of: target)?.holdings : NodeHoldings()
+      if status.holdings == nil {
+        status.unfinishedJobs = await view.cluster?.majorityKeeper?.unfinishedJobs[target.member]
+      }
     } else {
       status.holdings = try await router.ask(target, "status of node \(target)") { try await $0.call(Calls.holdings) }
       status.obstacle = await obstacle(at: target, status.holdings)

@@ -70,6 +70,7 @@ actor JobHandover: NodeActor {
     try await files.gather(for: jobs)
     let ids = try await zip(jobs, mappingStoreErrors(await store.adopt(jobs))).map { $1.id(of: $0) }
     try await mappingStoreErrors(await store.setAges(ages, ofFinished: ids))
+    await ownership.names.announce(jobs.map(\.record.job))
     return ids
   }
 

@@ -6,7 +6,7 @@ package actor Membership: NodeActor {
   package nonisolated let core: NodeCore
   nonisolated let router: Router
   nonisolated let placement: PlacementLoop
-  nonisolated let ownership: any RunnerOwnership
+  package nonisolated let ownership: any RunnerOwnership
   package nonisolated let faultReports: FaultReports
   private nonisolated let started = Timestamp.now
 
@@ -100,13 +100,15 @@ package actor Membership: NodeActor {
     try await router.ask(target, within: nil, "draining node \(target)") { try await $0.call(Calls.drainNode, undo) }
   }
 
-  /// Makes the cluster forget a node that failed or left, which otherwise happens after 72 hours. Jobs stored only on
-  /// that node are unknown from then on, unless it returns.
-  package func forgetNode(_ target: NodeName) async throws(SupervisorError) {
+  /// Makes the cluster forget a node that failed or left. Jobs stored only on that node are unknown from then on, unless
+  /// it returns.
+  /// - Parameter isDead: whether an operator vouches that its machine is off, so that its vote goes without a majority.
+  package func forgetNode(_ target: NodeName, isDead: Bool = false) async throws(SupervisorError) {
     guard let cluster = view.cluster else { throw .nodeUnavailable(target, "this node is not in a cluster") }
+    let wasVoter = try await removeVoter(target, of: cluster, isDead: isDead)
     do throws(ForgetRefusal) { try await cluster.forget(target.member) } catch {
       switch error {
-      case .unknown: throw .nodeUnavailable(target, "no member has that name")
+      case .unknown: if !wasVoter { throw .nodeUnavailable(target, "no member has that name") }
       case .present:
         throw .nodeUnavailable(
           nil, "node \(target) is a live member; stop it first, or wait until it is declared failed")
@@ -120,10 +122,32 @@ package actor Membership: NodeActor {
     await noteRemoval(of: target)
   }
 
+  /// - Returns: whether the node was an absent voter.
+  private func removeVoter(_ target: NodeName, of cluster: ClusterNode, isDead: Bool) async throws(SupervisorError)
+    -> Bool
+  {
+    guard !view.isPresent(target.member), let voters = await cluster.majorityKeeper, await voters.isVoter(target.member)
+    else { return false }
+    if !isDead {
+      // Its services would start elsewhere while its lease lasts.
+      let isAbsent = await voters.awaitAbsence(of: target.member)
+      do throws(NoMajority) { try await voters.refresh([.voter(target.member)]) } catch {
+        throw .noMajority(error.missing.map(\.nodeName))
+      }
+      guard isAbsent, !view.isPresent(target.member) else {
+        throw .nodeUnavailable(nil, "node \(target) still renews its lease with other members; stop it first")
+      }
+    }
+    do throws(RecordsUnwritable) { try await voters.remove(target.member) } catch {
+      throw .store(.unavailable("cannot write to disk: \(error.reason)", retryAfterMilliseconds: 1000))
+    }
+    return true
+  }
+
   /// Like `forgetNode`, but first ends the node's lease on a shared store, even if it has been forgotten already.
   package func forgetDeadNode(_ target: NodeName) async throws(SupervisorError) {
     let hadLease = view.isPresent(target.member) ? false : try await ownership.endLease(ofDead: target)
-    if !hadLease || view.ownership.isMember(target) { try await forgetNode(target) }
+    if !hadLease || view.ownership.isMember(target) { try await forgetNode(target, isDead: true) }
   }
 
   /// Why the node is not ready to serve calls; `nil` if it is ready.

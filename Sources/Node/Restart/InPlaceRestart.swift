@@ -1,5 +1,6 @@
 import EventLoop
 import Glibc
+import Gossip
 import HTTPServer
 import Logging
 import Supervisor
@@ -62,6 +63,9 @@ actor InPlaceRestart: NodeRestarter {
     return report
   }
 
+  /// Passes `Majority.Kept` to the next program.
+  static let leaseVariable = "HERO_RESTART_LEASE"
+
   /// Gives up a restart, because the node stops instead.
   func cancel() async {
     preparation?.cancel()
@@ -83,12 +87,14 @@ actor InPlaceRestart: NodeRestarter {
     await audit?.close()
     await registry.workKeeper.flush()
     await store.shared?.renewLease()
-    replaceProgram(sockets, await workers.certificates, output, mustStop: mustStop())
+    let lease = await registry.view.cluster?.majorityKeeper?.prepareRestart()
+    replaceProgram(sockets, await workers.certificates, output, lease, mustStop: mustStop())
   }
 
   /// It does not suspend, so nothing changes between the snapshot and the exec.
   private func replaceProgram(
-    _ sockets: [ListeningSockets.Socket], _ certificates: WorkerCertificates?, _ output: OutputFile?, mustStop: Bool
+    _ sockets: [ListeningSockets.Socket], _ certificates: WorkerCertificates?, _ output: OutputFile?,
+    _ lease: Majority.Kept?, mustStop: Bool
   )
     -> Never
   {
@@ -100,6 +106,9 @@ actor InPlaceRestart: NodeRestarter {
     (handover.report.jobs, handover.report.copies) = (handover.work.allAttempts.count, handover.work.replicas.count)
     var variables = store.shared?.options.preferredServer.map { ["\(NodeStore.serverVariable)=\($0)"] } ?? []
     variables += output?.flush() ?? []
+    if let lease { variables.append("\(Self.leaseVariable)=\(lease.text)") }
+    // The jobs outlast the sockets of this program.
+    registry.view.cluster?.setProvesExit(false)
     // The report stays pending, because the peers hold their calls only for that long.
     handover.report.error = handover.execute(program, adding: variables).message
     Self.abandon(handover.execute(.running, adding: variables), logger)

@@ -31,7 +31,7 @@ package struct LeaseLosses {
         Problem(
           .leaseTooShort, subject: "database",
           cause: "running work was killed because a node's lease was ended before it expired",
-          remedy: "a longer lease does not help; look for lost commits, or a firewall that rejects the cluster port")
+          remedy: "a longer lease does not help; look for lost commits, or a mistaken `cluster forget --dead`")
       ]
     }
     // The same outage may begin just before a renewal next time.

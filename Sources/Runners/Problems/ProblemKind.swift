@@ -25,6 +25,7 @@ extension Problem {
     package static let leaseTooShort = Kind(rawValue: "lease_too_short")
     package static let linkDown = Kind(rawValue: "link_down")
     package static let memberOutdated = Kind(rawValue: "member_outdated")
+    package static let noMajority = Kind(rawValue: "no_majority")
     package static let nodeAlone = Kind(rawValue: "node_alone")
     package static let nodeDown = Kind(rawValue: "node_down")
     package static let nodeFailsJobs = Kind(rawValue: "node_fails_jobs")
@@ -48,6 +49,7 @@ extension Problem {
     package static let serviceHalted = Kind(rawValue: "service_halted")
     package static let serviceUnplaced = Kind(rawValue: "service_unplaced")
     package static let stateUnreadable = Kind(rawValue: "state_unreadable")
+    package static let transferFailing = Kind(rawValue: "transfer_failing")
     package static let webhookFailing = Kind(rawValue: "webhook_failing")
   }
 }
@@ -97,6 +99,7 @@ extension Problem.Kind {
     .leaseTooShort: Row("Running work was killed when a node lost the database"),
     .linkDown: Row("{nodes} cannot reach {subject}", patience: brief, see: { .node($0) }),
     .memberOutdated: Row("{subject} is not upgraded yet", patience: brief, see: { .node($0) }),
+    .noMajority: Row("{subject} has no majority, and starts no work", isCritical: true, patience: brief),
     .nodeAlone: Row("{subject} has no peers", patience: brief),
     .nodeDown: Row("{subject} is down"),
     .nodeFailsJobs: Row("{subject} fails jobs that succeed elsewhere"),
@@ -124,6 +127,7 @@ extension Problem.Kind {
     .serviceUnplaced: Row(
       "No node can run service {subject}", isCritical: true, patience: brief, see: { .service($0) }),
     .stateUnreadable: Row("The stored state of {subject} cannot be read", isCritical: true),
+    .transferFailing: Row("Jobs of {subject} cannot move to its owner", isCritical: true, see: { .runner($0) }),
     .webhookFailing: Row("Webhook {subject} is failing on {nodes}", patience: brief, see: { .webhook($0) }),
   ]
 }

@@ -4,6 +4,7 @@ import EventLoop
 package actor LeasedWork {
   private nonisolated let loop: EventLoop
   private let store: any FullJobStore
+  private let lifecycle: NodeLifecycle
   private let maxOutputBytes: Int
   package nonisolated let lease: JobLease
   private let job: JobID
@@ -36,9 +37,10 @@ package actor LeasedWork {
 
   init(
     _ lease: JobLease, of job: JobID, attempt: Int, timeLeft: Duration? = nil, isResumed: Bool = false,
-    store: any FullJobStore, maxOutputBytes: Int, copy: UploadCopy? = nil, on loop: EventLoop
+    store: any FullJobStore, maxOutputBytes: Int, copy: UploadCopy? = nil, lifecycle: NodeLifecycle = NodeLifecycle(),
+    on loop: EventLoop
   ) {
-    (self.copy, self.isResumed) = (copy, isResumed)
+    (self.copy, self.isResumed, self.lifecycle) = (copy, isResumed, lifecycle)
     self.lease = lease
     self.store = store
     self.maxOutputBytes = maxOutputBytes
@@ -58,6 +60,7 @@ package actor LeasedWork {
   /// Waits until the lease has ended or is detached.
   func ended() async -> LeaseHold {
     while true {
+      if hold.ending == nil, hold.end <= .now { await outlastOutage() }
       hold.elapse(at: .now)
       if hold.ending != nil { return hold }
       if hold.end <= .now, hold.recorded != .revoked {
@@ -67,6 +70,17 @@ package actor LeasedWork {
       await changes.waitUnlessCancelled(while: { hold.ending == nil }, atMost: hold.end - .now)
       if hold.end + Self.stallTime < .now { hold.resume(at: .now) }
     }
+  }
+
+  /// Expires nothing while this node lacks its lease or its database, and grants a full period afterwards. The holder
+  /// may have a result that it could not deliver.
+  private func outlastOutage() async {
+    var isCutOff = lifecycle.lacksLease
+    if !isCutOff, store.isRemote { isCutOff = await store.outage() != nil }
+    guard let start = isCutOff ? .now : lifecycle.reconnectedAt, start + .seconds(lease.seconds) > hold.end else {
+      return
+    }
+    hold.resume(at: start)
   }
 
   /// Tries once to keep other nodes from renewing the lease, and pauses after a failure.

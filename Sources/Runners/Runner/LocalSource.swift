@@ -10,7 +10,17 @@ final class LocalSource: WorkSource {
 
   func fetch() async -> Assignment? { await runner.assign(ticket) }
   func renew(within time: Duration) async -> RenewalState { .active }
-  func finish(_ report: AttemptReport) async { await runner.finish(ticket.id, report) }
+
+  func finish(_ report: AttemptReport) async {
+    guard case .finished = report.end, report.startFault == nil, let outbox = runner.execution.outbox,
+      let record = await runner.runningRecord(ticket.id)
+    else {
+      await runner.finish(ticket.id, report)
+      return
+    }
+    await outbox.finish(record, with: report, at: runner)
+  }
+
   func noteRunning(_ pid: Int32) async { await runner.recordProcess(pid, of: ticket.id) }
 
   func expectedJob() async -> Job? {
@@ -27,4 +37,10 @@ final class LocalSource: WorkSource {
     runner.measurements.launching.add(time)
     runner.processSignal.signal()
   }
+}
+
+/// Keeps the results of a node's own jobs on its disk while the store does not take them.
+package protocol ResultOutbox: Sendable {
+  /// Has the runner record the end of an attempt. Returns once it has, or the node stops.
+  func finish(_ record: JobRecord, with report: AttemptReport, at runner: Runner) async
 }

@@ -53,7 +53,12 @@ extension Runner {
     running[id]?.phase = .ending
     // The holder of a lease repeats its report, and a job that a client has stopped needs no result.
     var isLost = record.lease == nil && running[id]?.mustFail == false
-    defer { if isLost { logger.logDiscardedResult(of: id, report.end) } }
+    // The outbox keeps the result for the next run of a node that stops.
+    defer {
+      if isLost, lifecycle.phase != .stopping || execution.outbox == nil {
+        logger.logDiscardedResult(of: id, report.end)
+      }
+    }
     await execution.detours.noteEnd(of: record, on: self, report, step)
     if !step.isEnd, !report.unstored.isEmpty { await keepThroughOutage(report.unstored, of: record) }
     if case .fenced? = running[id]?.stop, await isTakenOver(record) { return false }

@@ -27,8 +27,8 @@ extension Runner {
     }
     let granted =
       tickets.count == 1
-      ? [await grant(tickets[0], to: request.worker, peer)]
-      : await tickets.concurrentMap(on: loop) { await self.grant($0, to: request.worker, peer) }
+      ? [await grant(tickets[0], to: request, peer)]
+      : await tickets.concurrentMap(on: loop) { await self.grant($0, to: request, peer) }
     let leased = granted.compactMap(\.self)
     guard Task.isCancelled || hasWaited && hangUp?.hasHappened == true else { return leased }
     // The caller may never receive the response, so release the jobs.
@@ -38,8 +38,10 @@ extension Runner {
   }
 
   /// Returns `nil` if the job's start could not be recorded, or it was stopped meanwhile.
-  private func grant(_ ticket: Backlog.Ticket, to worker: WorkerName, _ peer: NodeRun?) async -> LeasedJob? {
-    let seconds = settings.leaseSeconds
+  private func grant(_ ticket: Backlog.Ticket, to request: WorkRequest, _ peer: NodeRun?) async -> LeasedJob? {
+    let (worker, seconds) = (
+      request.worker, (peer ?? request.host) == nil ? settings.leaseSeconds : leaseSecondsOnNodes
+    )
     let lease = peer.map { JobLease(seconds: seconds, peer: $0) } ?? JobLease(seconds: seconds, worker: worker)
     // A remote worker gets its variables from the node that it calls, which knows whether it is a service.
     let start =
@@ -54,10 +56,20 @@ extension Runner {
       return nil
     }
     var leased = watchLease(ticket, record, lease, isResumed: false)
+    if let host = request.host, let work = running[ticket.id]?.lease { events.send(.leased(work, to: host)) }
     if start.job !== record.job { leased = record.with(start.job).leased(timeoutSeconds: leased.job.timeoutSeconds) }
     if peer == nil { leased = leased.withLastAttempt(settings.retryPolicy(of: record.job).maxAttempts ?? 1) }
     await gate.started(queue, ticket.id)
     return LeasedJob(record: leased, lease: token(lease, of: ticket.id), seconds: lease.seconds)
+  }
+
+  /// The length of a lease for a peer or a node's worker service. It outlasts the node lease, which then alone decides
+  /// whether the work survives an outage.
+  private var leaseSecondsOnNodes: Int {
+    guard let nodeLease = store.asShared?.nodeLease else {
+      return settings.isLeaseStated ? settings.leaseSeconds : Int(PeerLease.defaultLength * 1.5 / .seconds(1))
+    }
+    return max(settings.leaseSeconds, Int((nodeLease * 1.5 / .seconds(1)).rounded(.up)))
   }
 
   nonisolated func token(_ lease: JobLease, of id: JobID) -> WorkLease {
@@ -84,7 +96,7 @@ extension Runner {
       lease, of: ticket.id, attempt: record.attempt,
       timeLeft: record.job.timeoutSeconds > 0 && lease.peer == nil ? timeLeft : nil, isResumed: isResumed,
       store: store, maxOutputBytes: execution.settings.maxOutputBytes,
-      copy: UploadCopy(to: execution.settings.outputSink, of: record), on: loop)
+      copy: UploadCopy(to: execution.settings.outputSink, of: record), lifecycle: lifecycle, on: loop)
     running[ticket.id]?.site = .leased(work)
     if let peer = lease.peer { events.send(.leased(work, to: peer)) }
     Task(executorPreference: loop) {

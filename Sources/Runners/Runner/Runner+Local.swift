@@ -75,7 +75,22 @@ extension Runner {
     return assignment
   }
 
-  func keep(_ pieces: [OutputPiece], of id: JobID) async throws(JobStoreError) {
+  /// Returns the record with which a job has started, until its end is being written.
+  package func runningRecord(_ id: JobID) -> JobRecord? {
+    if case .running(let record)? = running[id]?.phase { record } else { nil }
+  }
+
+  /// Holds a job that the node's previous run has executed, while `body` has its end recorded.
+  package func holding(_ record: JobRecord, _ body: @Sendable () async -> Void) async {
+    let ticket = Backlog.Ticket(started: record)
+    take(ticket)
+    running[ticket.id]?.phase = .running(record)
+    await queue.resume(ticket, on: name)
+    await body()
+    await conclude(ticket)
+  }
+
+  package func keep(_ pieces: [OutputPiece], of id: JobID) async throws(JobStoreError) {
     guard case .running(let record)? = running[id]?.phase else { return }
     try await store.keep(pieces, of: id, attempt: record.attempt)
   }
@@ -90,29 +105,38 @@ extension Runner {
   }
 
   /// Records the end of an attempt that has no lease.
-  func finish(_ id: JobID, _ report: AttemptReport) async {
+  /// - Returns: whether it is on disk.
+  @discardableResult
+  package func finish(_ id: JobID, _ report: AttemptReport) async -> Bool {
     changes.resumeAll()
     if let obstacle = report.obstacle, running[id]?.stop == nil {
       switch obstacle {
       case .fenced: running[id]?.request(.fenced("the lease of its node is over"))
-      case .late(let reason): return await putBack(id, .waits(.store, reason: reason))
+      case .late(let reason):
+        await putBack(id, .waits(.store, reason: reason))
+        return false
       // Holding the queue would keep its jobs from the other nodes too.
       case .shortage where workers == .cluster: execution.pauseClusterWork(after: obstacle, of: id)
       case .shortage(let error, let user):
-        return await putBack(id, .waits(.machine(code: error.code, user: user), reason: "\(error)"))
+        await putBack(id, .waits(.machine(code: error.code, user: user), reason: "\(error)"))
+        return false
       }
     }
     if report.end == .fenced { running[id]?.request(.fenced(report.summary ?? "")) }
-    await recordEnd(of: id, report.isStreamed ? sealOutput(of: id, report) : report)
+    guard let sealed = report.isStreamed ? await sealOutput(of: id, report) : report else { return false }
+    return await recordEnd(of: id, sealed)
   }
 
   /// Stores the rest of an output that has no other copy. A job must not complete without it.
-  private func sealOutput(of id: JobID, _ full: AttemptReport) async -> AttemptReport {
+  /// - Returns: `nil` if the end is left to the node's next run.
+  private func sealOutput(of id: JobID, _ full: AttemptReport) async -> AttemptReport? {
     var report = full
     report.unstored = []
     while !isSuperseded(id) {
       do throws(JobStoreError) { try await keep(full.unstored + [.seal], of: id) } catch {
         if case .unavailable = error, await pauseForStore(id) { continue }
+        // The outbox has the output.
+        if case .unavailable = error, case .finished = report.end, isGivingUp, execution.outbox != nil { return nil }
         if report.end.isSuccess { report.end = .interrupted("its output could not be stored: \(error)") }
       }
       break

@@ -53,7 +53,10 @@ extension Runner {
     isGivingUp = true
     await giveUpAll(.shutdown("the node was stopped"))
     await changes.waitUnlessCancelled(while: { !running.isEmpty }, atMost: execution.stoppingTime)
-    for attempt in running.values { await attempt.lease?.end(.detached) }
+    for attempt in running.values {
+      attempt.local?.stop("the node was stopped")
+      await attempt.lease?.end(.detached)
+    }
     await changes.wait(while: { !running.isEmpty })
   }
 
@@ -92,7 +95,7 @@ extension Runner {
     requeuesOnStop = true
     for (id, attempt) in running {
       running[id]?.request(stop)
-      if isPlanned { attempt.local?.stop(stop.reason) } else { attempt.local?.fence(stop.reason) }
+      if isPlanned { attempt.local?.interrupt(stop.reason) } else { attempt.local?.fence(stop.reason) }
       guard let work = attempt.lease else { continue }
       if isPlanned { await held.noteDetached(work.lease.number) }
       if isPlanned, let peer = work.lease.peer, case .running(let record) = attempt.phase {

@@ -22,6 +22,7 @@ public actor Runner: QueueConsumer {
   package nonisolated let epoch: UInt64
   package nonisolated var isPaused: Bool {
     catalog[name].isPaused || lifecycle.isPausedForMove || lifecycle.isPausedForRestart || lifecycle.phase == .leaving
+      || lifecycle.missingVoters != nil
   }
 
   nonisolated let store: any FullJobStore
@@ -49,7 +50,7 @@ public actor Runner: QueueConsumer {
   /// Set when the node shuts down or loses its lease on a shared store.
   var requeuesOnStop = false
   /// Set when the node's shutdown no longer waits for jobs, or for the store.
-  var isGivingUp = false
+  package var isGivingUp = false
   /// The reason, once the runner is removed. Jobs that in-flight calls write afterwards have no runner and must fail.
   private(set) var removalReason: String?
   /// The number of in-flight calls that are writing a job which may end up in the backlog.

@@ -69,6 +69,7 @@ extension JSON {
       "node": .string(status.node.rawValue), "state": .string(status.state), "draining": .bool(status.isDraining),
       "idle": .bool(status.holdings?.isIdle == true), "holds": status.holdings.map(holdings) ?? .null,
     ]
+    if let count = status.unfinishedJobs { object["unfinished_jobs"] = .int(Int64(count)) }
     if let obstacle = status.obstacle { object["obstacle"] = .string(obstacle) }
     if let last { object["restart"] = restart(last) }
     if let services {

@@ -1,4 +1,5 @@
 import ExactText
+import Gossip
 import JSONRPC
 import Supervisor
 
@@ -56,8 +57,15 @@ extension SupervisorAPI {
       let (name, _) = try runner(params, call)
       try params.refuseOthers(than: ["secret", "name"])
       try await writers.runners.setPaused(isPaused, name)
+      if isPaused { await informOwner(of: name, about: .runnerSettings, name.rawValue) }
       return .null
     }
+  }
+
+  /// With SQLite, an owner that is cut off starts jobs until its lease ends, so a pause has to outwait that.
+  func informOwner(of runner: RunnerName, about kind: RecordKind, _ name: String) async {
+    guard let owner = registry.view.claim(of: runner)?.owner else { return }
+    await registry.view.cluster?.majorityKeeper?.deliver(Record.Subject(kind: kind, name: ExactText(name)), to: owner)
   }
 
   /// Returns the runner that the call names, after checking that it exists and that the key may change it.

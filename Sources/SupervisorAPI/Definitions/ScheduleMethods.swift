@@ -127,6 +127,7 @@ extension SupervisorAPI {
       let job = try schedule(name, grant).schedule.job
       if !isPaused { try grant.require(job) }
       try await writers.schedules.setPaused(isPaused, name)
+      if isPaused { await informOwner(of: job.runner, about: .schedule, name.rawValue) }
       return .null
     }
   }

@@ -36,6 +36,8 @@ extension SupervisorAPI {
         audit?.changedInPart("token.create", ["token": issued.id], params, call, authenticator)
         var answer = issued.json
         answer["token"] = .string(token.text)
+        let isOnlyNode = await registry.membership.members().count == 1
+        if isOnlyNode, joinSource?.usesPostgres == false { answer["needs_sqlite_flag"] = true }
         return .object(answer)
       },
       "token.list": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
@@ -66,6 +68,7 @@ extension SupervisorAPI {
         try await reserve(node, for: claim, isDryRun: isDryRun)
         let seeds = JSON.array(await contacts().map { .string($0.address) })
         var answer: JSONObject = ["seeds": seeds, "store": joinSource?.usesPostgres == true ? "postgres" : "sqlite"]
+        answer["members"] = .int(Int64(await registry.membership.members().count))
         answer["isolation"] = await registry.survey.isolations().json
         let pinned = registry.catalog.services.all.filter { registry.catalog.services.home(of: $0) == node }
         if !pinned.isEmpty { answer["pinned_services"] = JSON(strings: pinned.map(\.name.rawValue)) }

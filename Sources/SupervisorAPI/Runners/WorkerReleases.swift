@@ -12,6 +12,8 @@ extension SupervisorAPI {
 
   /// Narrows a request to the jobs that a worker can run properly, or refuses it.
   func admitted(_ request: WorkRequest, from worker: WorkerActivity?) throws(JSONRPCError) -> WorkRequest {
+    var request = request
+    if worker != nil { request.host = registry.workerHost }
     let runner = request.runner
     guard let deployment = registry.catalog.deployments[runner] else { return request }
     func refusal(_ reason: String) -> JSONRPCError {

@@ -86,8 +86,11 @@ package actor WorkerLeases: NodeActor {
   /// - Throws: if the node that holds the job is unreachable. The lease may still be valid.
   package func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState { try await holder.renew(lease) }
 
-  /// Lets the spool take the calls of worker services, and delivers what it has from an earlier run.
-  package func openSpool(at path: String) async { await spool.open(SpoolDirectory(path: path), for: holder) }
+  /// Loads what the spool has from an earlier run, and lets it take calls. Call it before the node recovers.
+  package func openSpool(at path: String) async { await spool.open(SpoolDirectory(path: path)) }
+
+  /// Delivers what an earlier run has left for other holders. Call it once the node knows its cluster.
+  package func startSpool() async { await spool.start(for: holder) }
 
   /// Stores output that a worker uploads for a running job, and returns once it is on disk. Idempotent.
   /// - Parameter isService: whether the worker is a service of this node, whose calls may go to the spool.
@@ -105,15 +108,6 @@ package actor WorkerLeases: NodeActor {
     isService ? SpooledUploads(spool: spool, lease: lease, holder: holder) : holder.artifacts(of: lease)
   }
 
-  private struct SpooledUploads: UploadTarget {
-    let spool: ResultSpool
-    let lease: WorkLease
-    let holder: LeaseCalls
-
-    func put(_ chunks: [[UInt8]]) async throws { try await spool.put(chunks, of: lease, at: holder) }
-    func commit(_ tree: FileTree) async throws -> FileCommit { try await spool.commit(tree, of: lease, at: holder) }
-  }
-
   /// Ends a lease with its worker's report, and returns once that is on disk. Idempotent for an outcome.
   /// - Parameter request: also leases the jobs that are ready. A fetch that fails returns none.
   /// - Throws: `leaseOver` if the worker no longer holds the job; the report is discarded.
@@ -122,7 +116,7 @@ package actor WorkerLeases: NodeActor {
     _ lease: WorkLease, with report: AttemptReport, fetching request: WorkRequest? = nil, isService: Bool = false
   ) async throws(SupervisorError) -> [LeasedJob] {
     guard isService else { return try await endAtHolder(lease, with: report, fetching: request) }
-    return try await spool.end(lease, with: report) { () async throws(SupervisorError) in
+    return try await spool.end(lease, with: report, at: holder) { () async throws(SupervisorError) in
       try await self.endAtHolder(lease, with: report, fetching: request)
     }
   }

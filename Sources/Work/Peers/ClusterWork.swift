@@ -33,7 +33,7 @@ package final class ClusterWork: Sendable {
   }
 
   /// This process. Its address is empty until it has joined its cluster.
-  var run: NodeRun {
+  package var run: NodeRun {
     let node = execution.settings.node
     return NodeRun(
       node: node, address: view.ownership.members[node.member]?.profile.address.rawValue ?? "",

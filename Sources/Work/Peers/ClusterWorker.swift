@@ -12,7 +12,9 @@ package actor ClusterWorker {
   private let execution: NodeExecution
   private let view: ClusterView
   private let peers: Peers
-  private let routing: any JobRouting
+  private let holder: LeaseCalls
+  private let spool: ResultSpool
+  private nonisolated let received: ReceivedLeases
   private let lifecycle: NodeLifecycle
   private let tasks: BackgroundTasks
   private var slots: NodeSlots { execution.slots }
@@ -24,7 +26,7 @@ package actor ClusterWorker {
   private var orders: [SlotClaim: Order] = [:] {
     didSet { execution.peerJobs.store(jobCount, ordering: .relaxed) }
   }
-  /// The jobs whose outcome is not delivered yet.
+  /// The jobs whose outcome is neither delivered nor in the spool yet.
   private var jobs: [WorkLease: Stage] = [:] {
     didSet { execution.peerJobs.store(jobCount, ordering: .relaxed) }
   }
@@ -52,14 +54,15 @@ package actor ClusterWorker {
   private static var retryDelay: Duration { .milliseconds(250) }
 
   package init(
-    _ local: LocalNode, view: ClusterView, peers: Peers, routing: any JobRouting, lifecycle: NodeLifecycle,
+    _ local: LocalNode, view: ClusterView, peers: Peers, holder: LeaseCalls, spool: ResultSpool,
+    received: ReceivedLeases, lifecycle: NodeLifecycle,
     on loop: EventLoop
   ) {
     self.local = local
     execution = local.execution
     self.view = view
     self.peers = peers
-    self.routing = routing
+    (self.holder, self.spool, self.received) = (holder, spool, received)
     self.lifecycle = lifecycle
     self.loop = loop
     tasks = BackgroundTasks(on: loop)
@@ -73,6 +76,7 @@ package actor ClusterWorker {
 
   package func start(as node: ExecutingNode) {
     me = node
+    received.assumeIsolated { $0.start(as: node.run) }
     if slots.total > 0 { tasks.start { await self.followCluster() } }
   }
 
@@ -218,6 +222,10 @@ package actor ClusterWorker {
   /// - Parameter leased: `nil` if the call failed.
   func begin(_ leased: [LeasedJob]?, in held: [Slot], from owner: NodeName, requestedAt: ContinuousClock.Instant) {
     for (job, slot) in zip(leased ?? [], held) {
+      guard received.assumeIsolated({ $0.accept(job.lease) }) else {
+        slots.release(slot)
+        continue
+      }
       let slot = slots.assign(slot, to: job.lease.job.rawValue)
       jobs[job.lease] = .executing(slot)
       Task(executorPreference: loop) { await self.execute(job, in: slot, from: owner, requestedAt: requestedAt) }
@@ -232,13 +240,14 @@ package actor ClusterWorker {
     async
   {
     let source = PeerSource(
-      leased: job, owner: owner, worker: self, view: view, peers: peers, routing: routing,
+      leased: job, owner: owner, worker: self, view: view, peers: peers, holder: holder, spool: spool,
       maxResultBytes: execution.settings.maxResultBytes)
     sources[job.lease] = source
     defer { sources[job.lease] = nil }
     await execution.work.run(
       job.record.job, by: job.lease, lasting: .seconds(job.seconds), requestedAt: requestedAt, from: source,
       holding: slot.resources)
+    await received.finish(job.lease)
     if case .executing? = jobs.removeValue(forKey: job.lease) { slots.release(slot) }
     changes.resumeAll()
   }
@@ -283,22 +292,6 @@ extension ClusterWorker {
       }
     }
     return orders.keys.first.map { "a job of runner \($0.runner)" }
-  }
-
-  /// Describes the reports that wait for an owner which is down. A restart of any kind would lose them.
-  package func heldResults() async -> Problem? {
-    var counts: [NodeName: Int] = [:]
-    for (lease, source) in sources where !view.isPresent(source.owner.member) {
-      if await !execution.work.execution.isExecuting(lease) { counts[source.owner, default: 0] += 1 }
-    }
-    if counts.isEmpty { return nil }
-    let (me, owners) = (view.ownership.me.rawValue, counts.keys.sorted())
-    let held = owners.map { "\(counts[$0]!) result\(counts[$0] == 1 ? "" : "s") for \($0)" }.joined(separator: " and ")
-    let start = "start \(owners.map(\.rawValue).joined(separator: " and "))"
-    let hasSuccessor = view.ownership.members.keys.contains(where: view.ownership.takesRunners)
-    let takeover = hasSuccessor ? "wait for the takeover" : "undo a drain, so that a node can take over"
-    let otherwise = routing.storeHasAllJobs ? takeover : "forget \(owners.count == 1 ? "it" : "them")"
-    return Problem(.resultsHeld, subject: me, cause: "\(me) holds \(held)", remedy: "\(start), or \(otherwise)")
   }
 
   var runningExecutors: [ExecutorName] { sources.values.map(\.leased.record.job.executor) }

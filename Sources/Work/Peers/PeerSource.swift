@@ -8,14 +8,11 @@ struct PeerSource: WorkSource {
   let worker: ClusterWorker
   let view: ClusterView
   let peers: Peers
-  let routing: any JobRouting
+  let holder: LeaseCalls
+  let spool: ResultSpool
   var maxResultBytes: Int?
   private var lease: WorkLease { leased.lease }
-
-  /// Up to this much output travels with the report, and is stored in the same commit.
-  private static let inlineBytes = 65_536
-  /// Half of the largest peer message.
-  private static let resultBytes = 128 << 20
+  private var routing: any JobRouting { holder.routing }
 
   func fetch() async -> Assignment? {
     var assignment = Assignment(leased.record.job)
@@ -39,44 +36,43 @@ struct PeerSource: WorkSource {
   }
 
   func keep(_ pieces: [OutputPiece]) async throws(WorkSourceError) {
+    do throws(SupervisorError) { try await upload(pieces) } catch { throw WorkSourceError(error) }
+  }
+
+  /// Fails only if the holder refuses the report, or neither it nor the spool can take it now.
+  func finish(_ full: AttemptReport) async throws(WorkSourceError) {
+    let parts = ReportParts(full)
+    @Sendable func deliver() async throws(SupervisorError) -> [LeasedJob] {
+      try await send(parts)
+      return []
+    }
+    do throws(SupervisorError) {
+      _ = try await spool.end(lease, with: parts.report, at: holder, split: { _ in parts }, toHolder: deliver)
+    } catch {
+      throw WorkSourceError(error)
+    }
+  }
+
+  private func upload(_ pieces: [OutputPiece]) async throws(SupervisorError) {
     for piece in pieces { _ = try await call { try await $0.call(Calls.keep, (piece, of: lease)) } }
   }
 
-  func finish(_ full: AttemptReport) async throws(WorkSourceError) {
-    let report = prepared(full)
-    let pieces = report.output == nil ? full.unstored : []
-    guard let (order, slot) = await worker.vacateSlot(of: lease, from: owner, after: report) else {
-      try await keep(pieces)
-      _ = try await call { try await $0.report(report, of: lease) }
-      return
+  private func send(_ parts: ReportParts) async throws(SupervisorError) {
+    if let (order, slot) = await worker.vacateSlot(of: lease, from: owner, after: parts.report) {
+      let requestedAt = ContinuousClock.now
+      let next = try? await peers.ask(owner, "job \(lease.job)") { node in
+        for piece in parts.pieces { _ = try await node.call(Calls.keep, (piece, of: lease)) }
+        return try await node.report(parts.report, of: lease, next: order)
+      }
+      await worker.begin(next, in: [slot], from: owner, requestedAt: requestedAt)
+      if next != nil { return }
     }
-    let requestedAt = ContinuousClock.now
-    let next = try? await peers.ask(owner, "job \(lease.job)") { node in
-      for piece in pieces { _ = try await node.call(Calls.keep, (piece, of: lease)) }
-      return try await node.report(report, of: lease, next: order)
-    }
-    await worker.begin(next, in: [slot], from: owner, requestedAt: requestedAt)
-    // The slot is free now, so this takes the other branch.
-    if next == nil { try await finish(full) }
-  }
-
-  private func prepared(_ full: AttemptReport) -> AttemptReport {
-    var report = full
-    if let output = full.output, output.replacesPieces || output.stdout.count + output.stderr.count > Self.inlineBytes {
-      (report.output, report.unstored) = (nil, [])
-    }
-    if case .finished(let outcome) = report.end, case .success(let text) = outcome.result,
-      text.utf8.count > Self.resultBytes
-    {
-      let reason =
-        "its result exceeds the \(Self.resultBytes) bytes that a peer can report; lower jobs.max_output_bytes"
-      (report.end, report.summary) = (.aborted(reason), reason)
-    }
-    return report
+    try await upload(parts.pieces)
+    _ = try await call { try await $0.report(parts.report, of: lease) }
   }
 
   /// Calls the node that granted the lease or, failing that, the one that has the job now.
-  private func call<Value: Sendable>(_ body: @Sendable (Peer) async throws -> Value) async throws(WorkSourceError)
+  private func call<Value: Sendable>(_ body: @Sendable (Peer) async throws -> Value) async throws(SupervisorError)
     -> Value
   {
     if view.isPresent(owner.member), !view.silentLeases.nodes.contains(owner),
@@ -84,9 +80,7 @@ struct PeerSource: WorkSource {
     {
       return value
     }
-    do throws(SupervisorError) { return try await routing.askRecipient(of: lease, body) } catch {
-      throw WorkSourceError(error)
-    }
+    return try await routing.askRecipient(of: lease, body)
   }
 }
 

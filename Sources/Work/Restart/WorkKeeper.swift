@@ -24,8 +24,6 @@ package actor WorkKeeper: NodeActor {
   /// Stops starting jobs, waits until all attempts can be kept, and holds them there until `thaw`.
   /// - Returns: the executors that are in use.
   package func freeze() async throws(RestartRefusal) -> Set<ExecutorName> {
-    // With a shared store, a successor takes them within a lease.
-    if core.store.asShared == nil, let held = await heldResults() { throw RestartRefusal(held) }
     await setPaused(true)
     let deadline = ContinuousClock.now + Self.patience
     while let obstacle = await obstacle() {
@@ -44,15 +42,12 @@ package actor WorkKeeper: NodeActor {
     if let reason = core.lifecycle.unreadiness { return reason }
     if core.lifecycle.isPausedForMove { return "its store is being moved" }
     if let peer = await view.cluster?.restarting.keys.first { return "node \(peer) is restarting" }
-    if let held = await heldResults() { return held }
     var unsettled = await worker.unsettledWork()
     for runner in await local.held.runners where unsettled == nil {
       unsettled = await runner.unsettledJob().map { "job \($0)" }
     }
     return unsettled.map { "\($0) is still getting its inputs or delivering its result" }
   }
-
-  private func heldResults() async -> String? { await worker.heldResults().map { "\($0.cause); \($0.remedy)" } }
 
   /// Ends a restart, whether it has finished or was given up.
   package func thaw() async {
@@ -90,7 +85,9 @@ package actor WorkKeeper: NodeActor {
   // MARK: After the exec
 
   /// Takes over the processes and their resources, and recovers the runners with them.
-  package func adopt(_ kept: KeptWork, _ ownership: any RunnerOwnership, isStandalone: Bool) async throws {
+  package func adopt(_ kept: KeptWork, _ ownership: any RunnerOwnership, isStandalone: Bool, results: OwnResults)
+    async throws
+  {
     work.runNumber.store(kept.runNumber, ordering: .relaxed)
     try await engine.adopt(kept.guarding)
     let adopted = AdoptedAttempts()
@@ -100,7 +97,7 @@ package actor WorkKeeper: NodeActor {
     peerJobs = kept.peerJobs
     try await core.serviceKeeper.adopt(kept.replicas)
     await local.held.inherit(kept.stops)
-    try await ownership.recover(isStandalone: isStandalone, adopting: adopted)
+    try await ownership.recover(isStandalone: isStandalone, adopting: adopted, results: results)
     for (id, (attempt, _, slot)) in adopted.unclaimed {
       core.logger.warning("killing a job that has ended during the restart", metadata: ["job": "\(id)"])
       core.tasks.start { [engine, local] in

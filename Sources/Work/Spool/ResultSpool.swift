@@ -13,8 +13,8 @@ protocol LeaseRecipient: Sendable {
   func confirm(_ lease: WorkLease) async throws(SupervisorError)
 }
 
-/// Stores the output, artifacts and results of this node's worker services while their jobs' holder is unavailable, and
-/// delivers them later. They then outlast the worker, which a deployment may replace at any time.
+/// The node's outbox. It stores the results of all attempts on this node, with their output and artifacts, while their
+/// jobs' holder or the store is unavailable, and delivers them later. They then outlast a worker service and this process.
 package actor ResultSpool {
   package struct Limits {
     /// Chunks have their own limit, so that large artifacts leave room for results.
@@ -29,7 +29,8 @@ package actor ResultSpool {
   private nonisolated let tasks: BackgroundTasks
   private nonisolated let logger: Logger
   /// `nil` until `open` has succeeded.
-  private var delivery: SpoolDelivery?
+  private var directory: SpoolDirectory?
+  private var observer: (@Sendable (Bool) -> Void)?
   private var openFailure: UVError?
   private var leases: [WorkLease: SpooledLease] = [:]
   private var used = (chunks: 0, others: 0)
@@ -38,12 +39,14 @@ package actor ResultSpool {
   /// The leases that have a task to deliver them.
   private var delivering: Set<WorkLease> = []
   private var failures: [WorkLease: (since: ContinuousClock.Instant, reason: String, nodes: [NodeName])] = [:]
-  /// How many of a worker's own reports of a lease's end are in flight.
+  /// How many reports of a lease's end are in flight, past the spool.
   private var reports: [WorkLease: Int] = [:]
   private let changes: Waiters
   /// Workers retry a refused call, and the log may be on the disk that is full.
   private var refusalLogThrottle = LogThrottle(interval: .seconds(60))
 
+  /// A report that is not acknowledged for this long is copied to the spool.
+  private static let reportPatience = Duration.seconds(1)
   /// A stopping node no longer waits for a result whose delivery has failed for this long.
   private static var shutdownPatience: Duration { .seconds(TestDelays.capped(30)) }
   /// How long the end of a dead worker's lease is retried from memory, if the spool has no room for it.
@@ -54,24 +57,36 @@ package actor ResultSpool {
     changes = Waiters(on: loop)
   }
 
-  /// Loads what an earlier run has left, and begins to deliver it. Until then, all calls go to the holder.
-  func open(_ directory: SpoolDirectory, for recipient: any LeaseRecipient) async {
+  /// Loads what an earlier run has left. Until then, all calls go to the holder.
+  func open(_ directory: SpoolDirectory) async {
     do throws(UVError) {
       let (found, ignored) = try await SideThreads.files.run { () throws(UVError) in try directory.load() }
       for name in ignored {
         logger.error("ignoring a file of an unknown format", metadata: ["path": "\(directory.path)/\(name)"])
       }
-      (leases, delivery) = (found, SpoolDelivery(directory: directory, recipient: recipient, logger: logger))
-      for (lease, state) in found {
-        for file in state.queue + state.retained { count(file, times: 1) }
-        startDelivery(of: lease)
-      }
+      (leases, self.directory) = (found, directory)
+      for state in found.values { for file in state.queue + state.retained { count(file, times: 1) } }
     } catch {
       openFailure = error
     }
   }
 
-  // MARK: Workers' calls
+  /// Begins to deliver what an earlier run has left.
+  func start(for recipient: any LeaseRecipient) {
+    for lease in leases.keys { startDelivery(of: lease, to: recipient) }
+    observer?(resultCount > 0)
+  }
+
+  /// Delivers one lease of an earlier run, and waits for that.
+  func deliver(_ lease: WorkLease, to recipient: any LeaseRecipient, within time: Duration) async {
+    startDelivery(of: lease, to: recipient)
+    await changes.waitUnlessCancelled(while: { leases[lease] != nil }, atMost: time)
+  }
+
+  /// - Parameter observer: called on the loop with whether this node has results that no other has.
+  package func observe(_ observer: @escaping @Sendable (Bool) -> Void) { self.observer = observer }
+
+  // MARK: Calls about a lease
 
   /// Returns `false` if the holder has cut the piece at its output limit.
   func keep(_ piece: OutputPiece, of lease: WorkLease, at holder: any LeaseRecipient) async throws(SupervisorError)
@@ -80,7 +95,7 @@ package actor ResultSpool {
     try await pass(.output, of: lease) { () async throws(SupervisorError) in
       try await holder.keep(piece, of: lease)
     } toSpool: {
-      await store(.output(piece), of: lease) ? true : nil
+      await store(.output(piece), of: lease, for: holder) ? true : nil
     }
   }
 
@@ -88,7 +103,7 @@ package actor ResultSpool {
     try await passUpload(.chunks, of: lease) {
       try await holder.artifacts(of: lease).put(chunks)
     } toSpool: {
-      await store(.chunks(chunks), of: lease) ? () : nil
+      await store(.chunks(chunks), of: lease, for: holder) ? () : nil
     }
     guard leases[lease] != nil else { return }
     let names = await SideThreads.files.run { chunks.map(Chunk.name) }
@@ -104,23 +119,51 @@ package actor ResultSpool {
         (FileSet(tree, of: lease.runner), Set(tree.files.flatMap(\.chunks)).subtracting(known).sorted())
       }
       guard missing.isEmpty else { return .missing(missing) }
-      return await store(.artifacts(set), of: lease) ? .stored(id: set.id) : nil
+      return await store(.artifacts(set), of: lease, for: holder) ? .stored(id: set.id) : nil
     }
   }
 
-  /// Ends a lease with its worker's report. If another end is in the spool, that one stands.
-  /// - Parameter toHolder: reports it, and returns the worker's next jobs.
+  /// Ends a lease with a report. If another end is in the spool, that one stands.
+  /// - Parameters:
+  ///   - split: makes the report's entries, should it go to the spool.
+  ///   - toHolder: reports it, and returns the next jobs. It is never cancelled, since it may bring leases.
   func end(
-    _ lease: WorkLease, with report: AttemptReport, toHolder: @Sendable () async throws(SupervisorError) -> [LeasedJob]
+    _ lease: WorkLease, with report: AttemptReport, at holder: any LeaseRecipient,
+    split: @escaping @Sendable (AttemptReport) -> ReportParts = { ReportParts(whole: $0) },
+    toHolder: @Sendable () async throws(SupervisorError) -> [LeasedJob]
   ) async throws(SupervisorError) -> [LeasedJob] {
-    reports[lease, default: 0] += 1
-    defer {
-      reports[lease] = reports[lease] == 1 ? nil : reports[lease].map { $0 - 1 }
-      changes.resumeAll()
-    }
-    let entry = SpoolEntry.end(report)
     if leases[lease]?.hasEnd == true { return [] }
-    return try await pass(entry.kind, of: lease, toHolder: toHolder) { await store(entry, of: lease) ? [] : nil }
+    reports[lease, default: 0] += 1
+    defer { endReport(of: lease) }
+    var copying: Task<Void, Never>?
+    return try await pass(SpoolEntry.end(report).kind, of: lease) { () async throws(SupervisorError) in
+      let copy = DelayedTask(after: Self.reportPatience, on: loop) {
+        _ = await self.store(split(report), of: lease, for: holder)
+      }
+      defer { copying = copy.cancel() }
+      let next = try await toHolder()
+      if let task = copy.cancel() { discard(lease, after: task) }
+      return next
+    } toSpool: {
+      await copying?.value
+      return await store(split(report), of: lease, for: holder) ? [] : nil
+    }
+  }
+
+  private func endReport(of lease: WorkLease) {
+    reports[lease] = reports[lease] == 1 ? nil : reports[lease].map { $0 - 1 }
+    changes.resumeAll()
+  }
+
+  /// Deletes the copy of a report that was acknowledged after all. The disk may hang, so nothing waits for that.
+  private func discard(_ lease: WorkLease, after copying: Task<Void, Never>) {
+    guard let directory else { return }
+    reports[lease, default: 0] += 1
+    tasks.start {
+      await copying.value
+      await self.remove(nil, of: lease, from: directory)
+      await self.endReport(of: lease)
+    }
   }
 
   /// Ends the lease of a worker that is gone, unless a report that it has sent does so.
@@ -129,7 +172,7 @@ package actor ResultSpool {
     let deadline = ContinuousClock.now + Self.abandonPatience
     repeat {
       do throws(SupervisorError) {
-        _ = try await end(lease, with: report) { () async throws(SupervisorError) in
+        _ = try await end(lease, with: report, at: holder) { () async throws(SupervisorError) in
           try await holder.end(lease, with: report)
           return []
         }
@@ -181,9 +224,16 @@ package actor ResultSpool {
 
   // MARK: Files
 
+  private func store(_ parts: ReportParts, of lease: WorkLease, for holder: any LeaseRecipient) async -> Bool {
+    for piece in parts.pieces where leases[lease]?.hasEnd != true {
+      guard await store(.output(piece), of: lease, for: holder) else { return false }
+    }
+    return await store(.end(parts.report), of: lease, for: holder)
+  }
+
   /// Returns whether the entry is on disk. Nothing follows the end of a lease, and a second end counts as stored.
-  private func store(_ entry: SpoolEntry, of lease: WorkLease) async -> Bool {
-    guard let directory = delivery?.directory else { return false }
+  private func store(_ entry: SpoolEntry, of lease: WorkLease, for holder: any LeaseRecipient) async -> Bool {
+    guard let directory else { return false }
     await lock(lease)
     defer { unlock(lease) }
     if leases[lease]?.hasEnd == true { return entry.kind.endsLease }
@@ -199,14 +249,15 @@ package actor ResultSpool {
       return refuse(lease, "\(error)")
     }
     leases[lease, default: SpooledLease()].add(file)
-    startDelivery(of: lease)
+    startDelivery(of: lease, to: holder)
+    if file.kind == .result { observer?(true) }
     return true
   }
 
   private func refuse(_ lease: WorkLease, _ reason: String) -> Bool {
     guard let omitted = refusalLogThrottle.admit() else { return false }
     logger.warning(
-      "cannot spool a call of a worker",
+      "cannot spool the output or the result of a job",
       metadata: ["job": "\(lease.job)", "reason": "\(reason)", "suppressed": "\(omitted)"])
     return false
   }
@@ -221,6 +272,7 @@ package actor ResultSpool {
     for file in files { count(file, times: -1) }
     leases[lease]?.remove(Set(files))
     if leases[lease]?.isEmpty == true { leases[lease] = nil }
+    if state.hasResult, !leases.values.contains(where: \.hasResult) { observer?(false) }
   }
 
   private func count(_ file: SpoolFile, times: Int) {
@@ -239,8 +291,9 @@ package actor ResultSpool {
 
   // MARK: Delivery
 
-  private func startDelivery(of lease: WorkLease) {
-    guard let delivery, delivering.insert(lease).inserted else { return }
+  private func startDelivery(of lease: WorkLease, to recipient: any LeaseRecipient) {
+    guard let directory, delivering.insert(lease).inserted else { return }
+    let delivery = SpoolDelivery(directory: directory, recipient: recipient, logger: logger)
     tasks.start { await self.deliver(lease, by: delivery) }
   }
 
@@ -251,7 +304,10 @@ package actor ResultSpool {
         if await self.leases[lease]?.hasEnd == true { _ = try? await delivery.recipient.renew(lease) }
       }
     }
-    while !Task.isCancelled, let state = leases[lease] {
+    // The entries may be the copy of a report that is still in flight.
+    while await changes.waitUnlessCancelled(while: { reports[lease] != nil }), !Task.isCancelled,
+      let state = leases[lease]
+    {
       do {
         let step = try await delivery.deliverNext(of: lease, state)
         failures[lease] = nil
@@ -268,6 +324,7 @@ package actor ResultSpool {
         try? await loop.sleep(for: limits.retryDelay)
       }
     }
+    failures[lease] = nil
     delivering.remove(lease)
     renewals.cancel()
   }
@@ -277,6 +334,16 @@ package actor ResultSpool {
   /// The number of results that only this node has.
   package var resultCount: Int { leases.values.count(where: \.hasResult) }
 
+  func has(_ lease: WorkLease) -> Bool { leases[lease] != nil }
+
+  var leaseNumbers: [UInt64] { leases.keys.map(\.number) }
+
+  /// The leases whose ends are in the spool.
+  var endedLeases: [WorkLease] { leases.filter(\.value.hasEnd).map(\.key) }
+
+  /// Whether the end of a lease is in the spool, and no report of it is in flight.
+  func isDelivering(_ lease: WorkLease) -> Bool { leases[lease]?.hasEnd == true && reports[lease] == nil }
+
   /// Waits for the results that can be delivered, since this node may be down for longer than their leases.
   package func flush(by deadline: ContinuousClock.Instant) async {
     func isPending() -> Bool {
@@ -284,20 +351,23 @@ package actor ResultSpool {
     }
     await changes.waitUnlessCancelled(while: isPending, atMost: max(.zero, deadline - .now))
     guard resultCount > 0 else { return }
-    logger.warning("results of workers wait for this node's next start", metadata: ["results": "\(resultCount)"])
+    logger.warning("results of jobs wait for this node's next start", metadata: ["results": "\(resultCount)"])
   }
 
   /// Describes the results that cannot be delivered.
-  package func problem(of node: NodeName) -> Problem? {
+  /// - Parameter isPresent: whether a member is alive. A broken link to one is a problem of its own.
+  package func problem(of node: NodeName, isPresent: @Sendable (NodeName) -> Bool = { _ in false }) -> Problem? {
     if let openFailure {
       return Problem(
-        .resultsHeld, subject: node.rawValue, cause: "\(node) cannot read the results of its workers: \(openFailure)",
+        .resultsHeld, subject: node.rawValue, cause: "\(node) cannot read its spooled results: \(openFailure)",
         remedy: "correct that cause, and restart \(node)")
     }
-    let failing = failures.filter { leases[$0.key]?.hasResult == true }.values
+    let failing = failures.filter { lease, failure in
+      leases[lease]?.hasResult == true && (failure.nodes.isEmpty || !failure.nodes.allSatisfy(isPresent))
+    }.values
     guard let reason = failing.map(\.reason).min() else { return nil }
-    let held = "\(node) holds \(failing.count) result\(failing.count == 1 ? "" : "s") of its workers"
-    let absent = Set(failing.flatMap(\.nodes)).sorted().map(\.rawValue)
+    let held = "\(node) holds \(failing.count) result\(failing.count == 1 ? "" : "s")"
+    let absent = Set(failing.flatMap(\.nodes)).filter { !isPresent($0) }.sorted().map(\.rawValue)
     let names = absent.joined(separator: " and ")
     return Problem(
       .resultsHeld, subject: node.rawValue, cause: absent.isEmpty ? "\(held): \(reason)" : "\(held) for \(names)",
@@ -314,7 +384,7 @@ extension SupervisorError {
   fileprivate var unreachableNodes: [NodeName] {
     switch self {
     case .nodeNotReached(let node, _), .callLost(let node, _): [node]
-    case .ownerUnreachable(let nodes, _): nodes
+    case .ownerUnreachable(let nodes, _), .noMajority(let nodes): nodes
     default: []
     }
   }

@@ -1,6 +1,6 @@
 import Cluster
 
-/// One call of a worker about its lease, as the spool stores it (docs/reference/storage-layouts.md).
+/// One call about a lease, as the spool stores it (docs/reference/storage-layouts.md).
 enum SpoolEntry: Sendable {
   case output(OutputPiece)
   case chunks([[UInt8]])

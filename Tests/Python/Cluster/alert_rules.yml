@@ -348,7 +348,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: hero-supervisor, kind: state_unreadable, subject: x, severity: critical}
             exp_annotations:
-              summary: A runner is unavailable, stored state is lost or unreadable, or two nodes share an address
+              summary: A runner is unavailable or its jobs cannot move, a node has no majority, stored state is lost or unreadable, or two nodes share an address
               runbook: docs/operations/troubleshooting.md#other-problems
   - interval: 1m
     input_series:

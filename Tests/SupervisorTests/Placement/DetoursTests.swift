@@ -39,7 +39,7 @@ struct DetoursTests {
         ready.sortByBars()
       }
       let taker = Backlog.Taker(site: sites.randomElement(using: &random)!, mayPass: false)
-      let next = ready.takeFirst(upTo: .max, in: BacklogWindow(size: .max), for: taker, at: now) { _ in true }
+      let next = ready.takeFirst(upTo: .none, in: BacklogWindow(size: .max), for: taker, at: now) { _ in true }
       guard let ticket = next else { continue }
       if sick.contains(taker.site) || wrong.contains(ticket.position) {
         let returns = detours.noteFailedStart(

@@ -108,11 +108,12 @@ private final class Site {
     await tasks.cancelAndWait()
     tasks = BackgroundTasks(on: loop)
     spool = ResultSpool(limits, tasks: tasks, on: loop, logger: Logger(label: "spool", factory: log.handler))
-    await spool.open(SpoolDirectory(path: path), for: holder)
+    await spool.open(SpoolDirectory(path: path))
+    await spool.start(for: holder)
   }
 
   func end(_ lease: WorkLease, _ end: AttemptEnd) async throws {
-    _ = try await spool.end(lease, with: AttemptReport(end)) { [holder] () async throws(SupervisorError) in
+    _ = try await spool.end(lease, with: AttemptReport(end), at: holder) { [holder] () async throws(SupervisorError) in
       try await holder.end(lease, with: AttemptReport(end))
       return []
     }
@@ -211,7 +212,8 @@ private struct Worker {
       _ = try await spool.keep(piece(0), of: lease(1), at: holder)
       await spool.abandon(lease(1), with: AttemptReport(.expired), at: holder)
 
-      async let reported = spool.end(lease(2), with: AttemptReport(success)) { () async throws(SupervisorError) in
+      async let reported = spool.end(lease(2), with: AttemptReport(success), at: holder) {
+        () async throws(SupervisorError) in
         sent.open()
         await lost.wait()
         throw .callLost(NodeName(trusted: "n1"), "lost")
@@ -226,6 +228,46 @@ private struct Worker {
       await site.restart()
       await site.drain()
       #expect(await holder.attempts == [lease(1): .init(output: [0], end: .expired), lease(2): .init(end: success)])
+    }
+  }
+
+  @Test(arguments: [true, false])
+  func `a report that hangs is copied to the disk, and the copy lasts until an acknowledgement`(isAcknowledged: Bool)
+    async throws
+  {
+    try await withLoop { loop in
+      let site = await Site(on: loop)
+      let (spool, holder, response) = (site.spool!, site.holder, Gate())
+      async let reported = spool.end(lease(1), with: AttemptReport(success), at: holder) {
+        () async throws(SupervisorError) in
+        await response.wait()
+        guard isAcknowledged else { throw .callLost(NodeName(trusted: "n1"), "lost") }
+        return []
+      }
+      #expect(await eventually { await spool.resultCount == 1 })
+      #expect(await holder.attempts.isEmpty && site.files.count == 1)
+      response.open()
+      _ = try await reported
+      await site.drain()
+      #expect(await holder.attempts == (isAcknowledged ? [:] : [lease(1): .init(end: success)]))
+    }
+  }
+
+  @Test func `a peer disowns only the leases that have never reached it, and then refuses them`() async throws {
+    try await withLoop { loop in
+      let site = await Site(on: loop)
+      let received = ReceivedLeases(site.spool, on: loop)
+      let runs = [1, 2].map { NodeRun(node: NodeName(trusted: "n2"), address: "a:1", number: $0) }
+      await received.start(as: runs[1])
+      await site.holder.become(.down)
+      for number in [1, 2] { #expect(await received.accept(lease(number))) }
+      try await site.end(lease(2), success)
+      await received.finish(lease(2))
+
+      #expect(await received.disown([1, 2, 3], grantedTo: runs[0]) == [])
+      #expect(await received.disown([1, 2, 3], grantedTo: runs[1]) == [3])
+      #expect(await !received.accept(lease(3)))
+      await site.drain()
     }
   }
 
@@ -259,7 +301,7 @@ private struct Worker {
       func cause() async -> String? { await site.spool.problem(of: NodeName(trusted: "n2"))?.cause }
       await site.holder.become(.down)
       try await site.end(lease(1), success)
-      #expect(await eventually { await cause() == "n2 holds 1 result of its workers for n1" })
+      #expect(await eventually { await cause() == "n2 holds 1 result for n1" })
       await site.holder.become(.diskFull)
       #expect(await eventually { await cause()?.contains("the disk is full") == true })
       #expect(await eventually { await site.holder.renewals > 2 })

@@ -34,6 +34,16 @@ struct FiringStepTests {
     }
   }
 
+  @Test func `a firing that is left to another node is owed once, until it is settled`() throws {
+    let (a, b, c) = (MemberName("a"), MemberName("b"), MemberName("c"))
+    var firing = Firing(time: 5, isDone: true)
+    for holder in [b, c] {
+      firing = try #require(FiringStep.leave(time: 5, to: holder).applied(to: (firing, a), at: a))
+    }
+    #expect(firing.owed.map(\.node) == ["c"] && firing.owed.map(\.time) == [5])
+    #expect(FiringStep.settle(time: 5).applied(to: (firing, a), at: c)?.owed == [])
+  }
+
   @Test func `a firing with a job wins over the same firing skipped, and a deleted schedule gets none`() {
     let (fired, skipped) = (Firing(time: 5, isDone: true), Firing(time: 5, isDone: true, formerJobTime: 4))
     let (a, b) = (MemberName("a"), MemberName("b"))

@@ -5,6 +5,9 @@ import Testing
 
 /// A store without output, files, rate windows or other nodes' logs. A test fails if it needs more.
 extension ScriptedStore: ClusterStore {
+  nonisolated var nodeLease: Duration { .zero }
+  func begin(keeping jobs: [JobID]) { begin() }
+  func keepLease() {}
   func transition(
     _ id: JobID, _ step: JobTransition, ending: EndDetails?, accepted: (@Sendable () -> Void)?
   ) async throws(JobStoreError) -> JobRecord {
@@ -14,6 +17,7 @@ extension ScriptedStore: ClusterStore {
   nonisolated var outlineCache: OutlineCache { OutlineCache() }
   func keep(_ starts: [RatedStart], refunding refunded: [RatedStart.ID]) {}
   func ratedStarts(of queues: [QueueName], after last: RatedStart.ID?) -> [RatedStart] { [] }
+  func discard(_ names: [String], of runner: RunnerName) {}
   func deleteUnusedFiles(olderThan time: Duration, except code: [String]) {}
   func space() -> StoreSpace { StoreSpace() }
   func ownRunningRows() -> [RunningRow] { [] }

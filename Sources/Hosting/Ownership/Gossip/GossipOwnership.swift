@@ -13,6 +13,8 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
   package let duplicates: DuplicateJobs
   package let giver: JobGiver
   let receiver: JobReceiver
+  private let lease: VoterLease
+  let publisher: NamePublisher
   var formerOwners: FormerOwners { FormerOwners(core: core, giver: giver) }
 
   package init(_ core: NodeCore, _ store: any FullEmbeddedStore) {
@@ -22,12 +24,17 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
     names = NameReservations(core, store, staged)
     duplicates = DuplicateJobs(core, store, names)
     giver = JobGiver(core, store, staged, names)
-    receiver = JobReceiver(core, store, staged, giver, duplicates)
+    receiver = JobReceiver(core, store, staged, giver, duplicates, names)
+    lease = VoterLease(core, store)
+    publisher = NamePublisher(core, store, names)
   }
 
   // MARK: Lifecycle
 
-  package func recover(isStandalone: Bool, adopting adopted: AdoptedAttempts?) async throws(SupervisorError) {
+  package func recover(isStandalone: Bool, adopting adopted: AdoptedAttempts?, results: any UnrecordedResults)
+    async throws(SupervisorError)
+  {
+    await results.replay()
     // Read the transfers before `CrashRecovery` runs. The queues that it restores set timers, which would stay open if
     // this read failed afterwards.
     let transfers = try await mappingStoreErrors(await store.transfers())
@@ -43,6 +50,12 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
 
   /// Does nothing, because `recover` has hosted the runners of this node's store.
   package func learnRunners() {}
+
+  package func join(_ cluster: ClusterNode) async {
+    guard let keeper = await cluster.majorityKeeper else { return }
+    await lease.start(keeper)
+    await publisher.start()
+  }
 
   package func open(at address: String?) async -> [PlacementAction] {
     if address != nil { await resumePulls() }
@@ -66,19 +79,25 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
       core.tasks.start { await self.formerOwners.catchUp(with: member.nodeName) }
     }
     switch event {
-    case .member(let member): duplicates.assumeIsolated { $0.memberChanged(member) }
+    case .member(let member):
+      duplicates.assumeIsolated { $0.memberChanged(member) }
+      publisher.assumeIsolated { $0.memberChanged(member) }
     case .faults: core.tasks.start { await self.warnOfIsolation() }
     case .claim, .mustStop: break
     }
   }
 
-  package func handOver() async { await giver.handOver() }
+  package func handOver() async {
+    await giver.handOver()
+    await publisher.publishBeforeLeaving()
+  }
 
   package func abandonWrites() async { await store.abandonWrites() }
 
   package func close() async {
     await receiver.close()
     await giver.close()
+    await names.ofPeers.flush()
   }
 
   // MARK: Placement
@@ -189,6 +208,8 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
     if let receiver = giver.assumeIsolated({ $0.receiver(of: id) }) { throw .moving(id, to: receiver) }
   }
 
+  package func isStranded(_ job: Job) async -> Bool { await giver.stranded.ids(of: job.runner).contains(job.id) }
+
   package func waitForArrivals(of runner: RunnerName?) async -> Bool {
     await staged.waitForDecisions(of: runner, atMost: .seconds(1)) { [view] in view.isPresent($0.member) }
   }
@@ -205,6 +226,10 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
     let names = await Array(giver.entries.keys)
     let waiting = names.isEmpty ? 0 : (try? await store.countWaiting(of: names)) ?? 0
     return OwnershipStatus(jobsToTransfer: waiting, jobsInDoubt: await staged.incoming.count)
+  }
+
+  package func problems() async -> [Problem] {
+    await giver.stranded.problems(on: node) + receiver.problems + lease.problems
   }
 
   package func dataUsers(among members: [Member]) -> [Member] { members }

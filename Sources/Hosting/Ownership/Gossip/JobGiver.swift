@@ -30,6 +30,7 @@ package actor JobGiver: NodeActor {
   /// The released runners whose new owner has been told that no job waits here and that no runner holds one.
   private var settled: Set<RunnerName> = []
   private var outgoing = OutgoingTransfers()
+  private(set) var stranded = StrandedJobs()
   /// What transfers wait for, by the queue of their runners, which execute each other's jobs. With one signal for all,
   /// each job's end would make every transfer of a drain read the store. An entry stays, since a call may still hold it.
   private var signals: [QueueName: Signals] = [:]
@@ -131,6 +132,7 @@ package actor JobGiver: NodeActor {
   private func remove(_ name: RunnerName) {
     changed(name)
     (released[name], progress[name]) = (nil, nil)
+    stranded.removeAll(of: name)
     settled.remove(name)
   }
 
@@ -171,6 +173,7 @@ package actor JobGiver: NodeActor {
     (former.entry.newOwner, former.entry.epoch, former.isRecorded) = (owner, epoch, false)
     released[name] = former
     settled.remove(name)
+    stranded.removeAll(of: name)
     outgoing.withdraw(name)
     task.cancel()
     progress[name]?.task = Task(executorPreference: core.loop) {
@@ -266,6 +269,7 @@ package actor JobGiver: NodeActor {
         let signals = signals(of: former)
         let seenChangeCount = signals.changes.count
         let isWriting = await former.runner?.isWriting == true
+        await reviewStranded(of: name)
         let hasWaiting = try await !waiting(of: name, limit: 1).isEmpty
         let hasLeased = try await !detached.ids(of: name).isEmpty
         let hasBacklog = isWriting || hasWaiting || hasLeased
@@ -277,6 +281,10 @@ package actor JobGiver: NodeActor {
           // A client's call that looked the runner up before its release may have stored a job since the read above. If
           // anything has changed, read again.
           guard signals.changes.count == seenChangeCount else { continue }
+          if !stranded.ids(of: name).isEmpty {
+            await signals.changes.wait(after: seenChangeCount, atMost: .seconds(2))
+            continue
+          }
           if await staged.incoming.contains(name) || outgoing.isUnderWay(name) || hasLentJobs {
             // Wait for the unresolved moves, whose messages `TransferRetries` repeats in the background, and for the
             // jobs that other runners execute, which may be queued again. Those take no slot of this runner, so the new
@@ -305,14 +313,43 @@ package actor JobGiver: NodeActor {
     }
   }
 
-  /// Returns a runner's first queued jobs in order or, if there are none, some of its `created` jobs.
+  /// Returns the queued jobs that move next or, if there are none, some of the runner's `created` jobs.
   private func waiting(of name: RunnerName, limit: Int) async throws(SupervisorError) -> [JobID] {
-    let queued = try await mappingStoreErrors(await store.waiting(of: name, limit: limit))
+    let skipped = stranded.skipped(of: name, at: .now)
+    let queued = try await mappingStoreErrors(await store.nextToMove(of: name, limit: limit, except: skipped))
     if !queued.isEmpty { return queued }
-    var query = JobQuery(limit: limit, parts: [])
+    var query = JobQuery(limit: limit + skipped.count, parts: [])
     query.runner = name
     query.status = .created
-    return try await mappingStoreErrors(await store.query(query)).jobs.reversed().map(\.job.id)
+    let created = try await mappingStoreErrors(await store.query(query)).jobs.reversed().map(\.job.id)
+    return Array(created.filter { !skipped.contains($0) }.prefix(limit))
+  }
+
+  // MARK: Jobs that cannot move
+
+  /// Keeps jobs here for a while, so that those behind them can move.
+  func strand(_ offers: [DeclinedOffer], of name: RunnerName) {
+    guard released[name] != nil else { return }
+    let known = stranded.ids(of: name)
+    for offer in offers {
+      stranded.add(offer.job, of: name, offer.reason, at: .now)
+      if known.contains(offer.job) { continue }
+      core.logger.warning(
+        "a job cannot move to its runner's new owner",
+        metadata: ["job": "\(offer.job)", "runner": "\(name)", "reason": "\(offer.reason)"])
+    }
+    changed(name)
+  }
+
+  /// Forgets the stranded jobs that a client has stopped or deleted.
+  private func reviewStranded(of name: RunnerName) async {
+    for id in stranded.ids(of: name) {
+      do throws(JobStoreError) {
+        if try await store.record(id).status.isFinal { stranded.remove(id, of: name) }
+      } catch {
+        if error == .notFound(id) { stranded.remove(id, of: name) }
+      }
+    }
   }
 
   // MARK: Offers
@@ -323,7 +360,6 @@ package actor JobGiver: NodeActor {
     // This call has no timeout. After errors, the new owner starts later jobs, as if this node were down.
     if core.lifecycle.hasHungDisk { throw .store(.unavailable("the disk of node \(node) hangs")) }
     try await forgetMoved(request.acknowledged)
-    await fail(request.refused, of: request.runner, "its id belongs to another job at \(request.receiver)")
     while true {
       guard let former = released[request.runner] else {
         guard await local.runners[request.runner] == nil else { throw notReleased(request.runner) }
@@ -442,26 +478,16 @@ package actor JobGiver: NodeActor {
       // From here on no runner of the queue can start it.
       await former.runner?.queue.withdraw(id)
       if await local.held.contains(id) { break }
-      guard let record = try? await store.record(id), record.status == .queued || record.status == .created
-      else { continue }
+      let record: JobRecord
+      do throws(JobStoreError) { record = try await store.record(id) } catch {
+        if error != .notFound(id) { strand([DeclinedOffer(job: id, reason: "\(error)")], of: former.entry.name) }
+        continue
+      }
+      guard record.status == .queued || record.status == .created else { continue }
       records.append(record)
       bytes += record.job.bytes
     }
     return records
-  }
-
-  /// Fails those of the given jobs that belong to `runner` and are neither running nor finished.
-  private func fail(_ ids: [JobID], of runner: RunnerName, _ reason: String) async {
-    var waiting: [JobID] = []
-    for id in ids {
-      guard let record = try? await store.record(id), record.job.runner == runner, !record.status.isFinal,
-        record.status != .running
-      else { continue }
-      waiting.append(id)
-    }
-    guard !waiting.isEmpty else { return }
-    await local.ends.fail(waiting, reason, .error)
-    changed(runner)
   }
 
   // MARK: Decisions
@@ -488,7 +514,10 @@ package actor JobGiver: NodeActor {
     }
     outgoing.decided(id, isMoved: isMoved)
     // The runner may have returned to this node meanwhile, and loaded the job into its queue.
-    if isMoved { await local.runners[offer.runner]?.queue.withdraw(offer.job) }
+    if isMoved {
+      stranded.remove(offer.job, of: offer.runner)
+      await local.runners[offer.runner]?.queue.withdraw(offer.job)
+    }
     decisions.resumeAll()
   }
 

@@ -11,28 +11,43 @@ actor JobReceiver: NodeActor {
   /// Passes on jobs whose runner has left this node again.
   private let forwarder: JobGiver
   private let duplicates: DuplicateJobs
+  private let names: NameReservations
   private let retries: TransferRetries
   private let tasks: BackgroundTasks
   /// The pulls in progress, each with the calls that wait for its end.
   private var pulls: [Backlog.Transfer: (runner: Runner, task: Task<Void, Never>, ended: Waiters)] = [:]
+  /// Why each overdue pull is stuck.
+  private var stalls: [Backlog.Transfer: String] = [:]
   /// For each staged job that is running: its uploaded artifacts, and its start by this node's clock.
   private var attempts: [TransferID: (artifacts: String?, start: Timestamp)] = [:]
 
   init(
     _ core: NodeCore, _ store: any FullEmbeddedStore, _ staged: StagedJobs, _ forwarder: JobGiver,
-    _ duplicates: DuplicateJobs
+    _ duplicates: DuplicateJobs, _ names: NameReservations
   ) {
     self.core = core
     self.store = store
     self.staged = staged
     self.forwarder = forwarder
     self.duplicates = duplicates
+    self.names = names
     retries = TransferRetries(core.lifecycle, on: core.loop)
     tasks = BackgroundTasks(on: core.loop)
   }
 
-  /// How long a live but unreachable giver may block local jobs from starting.
-  private static var giverTimeout: Duration { .seconds(30) }
+  /// How long a transfer that makes no progress may block local jobs from starting.
+  private static var patience: Duration { .seconds(30) }
+
+  /// The transfers that have made no progress for that long.
+  var problems: [Problem] {
+    stalls.map { transfer, reason in
+      Problem(
+        .transferFailing, subject: transfer.runner.rawValue, runner: transfer.runner,
+        cause:
+          "its waiting jobs cannot move from \(transfer.giver) to \(node), and newer ones overtake them: \(reason)",
+        remedy: "correct that cause; the nodes keep trying")
+    }
+  }
 
   /// Resumes the transfers that were undecided before a restart.
   func restore(_ jobs: [IncomingJob]) async {
@@ -82,6 +97,7 @@ actor JobReceiver: NodeActor {
   }
 
   private func endPull(_ runner: Runner, _ transfer: Backlog.Transfer) async {
+    stalls[transfer] = nil
     await runner.queue.setRunning([], at: transfer)
     await runner.queue.end(transfer)
     if pulls[transfer]?.runner === runner { pulls.removeValue(forKey: transfer)?.ended.resumeAll() }
@@ -93,7 +109,7 @@ actor JobReceiver: NodeActor {
     let (giver, queue) = (transfer.giver, runner.queue)
     var request = TransferRequest(runner: runner.name, epoch: runner.epoch, receiver: node)
     var pause = RetryDelay(from: .milliseconds(20), upTo: .seconds(2))
-    // Set while calls to the giver fail: the time at which the queue stops waiting for the giver's jobs.
+    // Set while no job arrives: the time at which the queue stops waiting for the giver's jobs.
     var deadline: ContinuousClock.Instant?
     var running: [Backlog.Ticket] = []
     while await local.runners[runner.name] === runner, !Task.isCancelled {
@@ -105,22 +121,25 @@ actor JobReceiver: NodeActor {
         let response = try await send(request, to: giver)
         let release = response.waiting
         (request.acknowledged, request.known) = ([], nil)
-        if release.activity.hasBacklog {
-          await queue.begin(transfer)
-          if let first = release.offers.first?.record.position { await queue.expect(first, of: transfer) }
-        }
+        let isAwaited = release.activity.hasBacklog && stalls[transfer] == nil
+        if isAwaited { await queue.begin(transfer) }
         running = try await tickets(of: Set(release.activity.running), at: giver, known: running)
-        deadline = nil
+        // A job that the giver has requeued must hold back the later ones before its slot is free.
+        if isAwaited, let first = release.offers.first?.record, let position = first.position {
+          let priority = release.offers.map(\.record.priority).max() ?? 0
+          await queue.expect(position, priority: priority, of: transfer)
+        }
         await queue.setRunning(Set(release.activity.running), at: transfer, tickets: running)
-        if !release.activity.hasBacklog { await queue.end(transfer) }
+        if !release.activity.hasBacklog {
+          (deadline, stalls[transfer]) = (nil, nil)
+          await queue.end(transfer)
+        }
         if !release.offers.isEmpty || !response.leased.isEmpty {
-          try await take(response, from: transfer, runner, &request)
-          // Back off while the giver cannot commit any move.
-          if request.acknowledged.isEmpty {
-            guard (try? await core.loop.sleep(for: pause.next())) != nil else { return }
-          } else {
-            pause.reset()
+          guard try await take(response, from: transfer, runner, &request) else {
+            throw .store(.unavailable("node \(giver) has not moved the jobs that it offered"))
           }
+          (deadline, stalls[transfer]) = (nil, nil)
+          pause.reset()
         } else if !release.activity.hasBacklog && release.activity.running.isEmpty {
           return
         } else {
@@ -136,12 +155,14 @@ actor JobReceiver: NodeActor {
         }
         let now = ContinuousClock.now
         if let deadline, deadline < now {
-          core.logger.warning(
-            "starting jobs although a former owner of their runner is unreachable",
-            metadata: ["runner": "\(runner.name)", "node": "\(giver)", "reason": "\(error)"])
+          if stalls.updateValue("\(error)", forKey: transfer) == nil {
+            core.logger.warning(
+              "starting jobs although earlier ones have not arrived from their runner's former owner",
+              metadata: ["runner": "\(runner.name)", "node": "\(giver)", "reason": "\(error)"])
+          }
           await queue.end(transfer)
         }
-        if deadline.map({ $0 < now }) ?? true { deadline = now + Self.giverTimeout }
+        deadline = deadline ?? now + Self.patience
         guard await view.change(within: pause.next()) else { return }
       }
     }
@@ -198,10 +219,44 @@ actor JobReceiver: NodeActor {
     } while (try? await core.loop.sleep(for: .seconds(1))) != nil
   }
 
+  /// Copies the files of offered jobs, and tells the giver which jobs have to stay.
+  /// - Returns: those that can move.
+  private func gatherFiles(of offered: [IncomingJob], in transfer: Backlog.Transfer) async throws(SupervisorError)
+    -> [IncomingJob]
+  {
+    let giver = transfer.giver
+    do throws(SupervisorError) {
+      try await files.gather(for: offered.map(\.record.job), from: giver)
+      return offered
+    } catch {
+      guard !error.isUnreachable, view.ownership.supports(.declinedOffers, giver) else { throw error }
+    }
+    var (jobs, declined): ([IncomingJob], [DeclinedOffer]) = ([], [])
+    // The members of an array share their files.
+    var failures: [[String]: SupervisorError] = [:]
+    for job in offered {
+      let sets = Array(job.record.job.attachments.fileSets)
+      do throws(SupervisorError) {
+        if let known = failures[sets] { throw known }
+        try await files.gather(for: [job.record.job], from: giver)
+        jobs.append(job)
+      } catch {
+        if error.isUnreachable || Task.isCancelled { throw error }
+        failures[sets] = error
+        declined.append(DeclinedOffer(job: job.record.job.id, reason: "\(error)"))
+      }
+    }
+    try await peers.ask(giver, "the jobs of runner \(transfer.runner)") { [declined] in
+      try await $0.call(Calls.decline, (declined, of: transfer.runner))
+    }
+    return jobs
+  }
+
   /// Stages the offered jobs, claims them from the giver, and admits those that it moved.
+  /// - Returns: whether any job has moved or was declined.
   private func take(
     _ response: TransferOffer, from transfer: Backlog.Transfer, _ runner: Runner, _ request: inout TransferRequest
-  ) async throws(SupervisorError) {
+  ) async throws(SupervisorError) -> Bool {
     let release = response.waiting
     var jobs = release.offers.enumerated().map { index, offer in
       IncomingJob(
@@ -209,6 +264,9 @@ actor JobReceiver: NodeActor {
         history: release.histories.isEmpty ? "" : release.histories[index],
         pieces: release.pieces.isEmpty ? [] : release.pieces[index])
     }
+    jobs = try await gatherFiles(of: jobs, in: transfer)
+    let hasDeclined = jobs.count < release.offers.count
+    try await files.gather(for: response.leased.map(\.record.job), from: transfer.giver)
     for offer in response.leased {
       if let id = offer.artifacts { try await files.gather(id, of: runner.name, from: transfer.giver) }
       let start = Timestamp(milliseconds: store.time.now.milliseconds - Int64(offer.milliseconds))
@@ -218,13 +276,13 @@ actor JobReceiver: NodeActor {
           transfer: offer.transfer, record: offer.record, giver: transfer.giver, history: offer.history,
           pieces: offer.pieces))
     }
-    try await files.gather(for: jobs.map(\.record.job), from: transfer.giver)
     do throws(SupervisorError) { try await staged.add(stagingOutput(of: jobs)) } catch {
       for job in jobs { attempts[job.transfer] = nil }
       try? await store.drop(jobs.map(\.transfer))
       throw error
     }
     await retries.start { await self.claimStaged() }
+    await names.announce(jobs.map(\.record.job))
     let ids = jobs.map(\.transfer)
     let verdicts = try await claim(ids, from: transfer.giver)
     // The queue starts none of these jobs before the call of `advance` below. They can therefore be admitted
@@ -233,10 +291,13 @@ actor JobReceiver: NodeActor {
       try await resolve(id, isMoved: isMoved)
     }
     request.acknowledged = zip(ids, verdicts).filter(\.1).map(\.0)
-    // Tell the queue up to which position the giver's jobs have all arrived, so that it may start jobs up to there.
-    // That range ends before the first offered job that was not moved.
-    let arrived = zip(release.offers, verdicts).prefix { $0.1 }.compactMap(\.0.record.position).last
-    if let arrived { await runner.queue.advance(transfer, to: arrived) }
+    // Tell the queue up to which rank the giver's jobs have all arrived, so that it may start jobs up to there.
+    // That range ends before the first staged job that was not moved.
+    let arrived = zip(jobs, verdicts).prefix { $0.1 }.map(\.0.record).filter { $0.status == .queued }
+    if let position = arrived.last?.position, let priority = arrived.map(\.priority).min() {
+      await runner.queue.advance(transfer, to: position, priority: priority)
+    }
+    return hasDeclined || !request.acknowledged.isEmpty
   }
 
   /// Copies the output that was too large for an offer, and returns the jobs without the placeholders for it.
@@ -423,4 +484,8 @@ actor JobReceiver: NodeActor {
       }
     }
   }
+}
+
+extension JobRecord {
+  fileprivate var priority: Int { job.options?.priority ?? 0 }
 }

@@ -217,6 +217,8 @@ struct IncomingTransfers: Sendable {
   /// Whether a job of this runner is staged.
   func contains(_ runner: RunnerName) -> Bool { byRunner[runner] != nil }
 
+  var jobs: [Job] { staged.values.map(\.record.job) }
+
   /// The staged jobs of a runner.
   func records(of runner: RunnerName) -> [JobRecord] { byRunner[runner]?.map { staged[$0]!.record } ?? [] }
 

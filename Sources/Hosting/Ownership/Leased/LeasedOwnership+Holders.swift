@@ -54,7 +54,7 @@ extension LeasedOwnership {
   }
 
   /// Without its lease, or while it stops, a node lets go of its leased jobs on purpose.
-  var mayHoldJobs: Bool { !core.lifecycle.isSuspended && core.lifecycle.phase <= .open }
+  var mayHoldJobs: Bool { isRecovered && !core.lifecycle.isSuspended && core.lifecycle.phase <= .open }
 
   /// Ends the attempts that the store has lost, or whose ends another owner has taken.
   /// - Parameter suspects: most have merely ended since they were listed.

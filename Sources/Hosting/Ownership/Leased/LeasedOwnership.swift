@@ -18,6 +18,8 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
   /// The result of the previous poll.
   private var polledOwners: [OwnedRunner] = []
   private var repairs = OwnerRepairs()
+  /// Until then, the store lists jobs for this process that it has yet to take over from the previous one.
+  private(set) var isRecovered = false
   private var lastRenewal = ContinuousClock.now
   private let tasks: BackgroundTasks
 
@@ -34,12 +36,16 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
 
   // MARK: Lifecycle
 
-  package func recover(isStandalone: Bool, adopting adopted: AdoptedAttempts?) async throws(SupervisorError) {
+  package func recover(isStandalone: Bool, adopting adopted: AdoptedAttempts?, results: any UnrecordedResults)
+    async throws(SupervisorError)
+  {
     await shared.observe(eventHandler { $0.storeChanged($1) })
     // Kill the previous run's processes first: `begin` ends that run's lease, after which its jobs may be run again.
     if adopted == nil { await local.killOrphans([]) }
-    try await mappingStoreErrors(await shared.begin())
+    try await mappingStoreErrors(await shared.begin(keeping: results.jobs))
+    await results.replay()
     if let adopted { try await resume(adopted) }
+    isRecovered = true
     core.tasks.start { await self.checkHoldersPeriodically() }
     core.tasks.start { [self] in await core.loop.repeating(every: Self.pollInterval) { await poll() } }
   }
@@ -85,6 +91,8 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
     if !core.lifecycle.isSuspended { try await learnOwners() }
   }
 
+  package func join(_ cluster: ClusterNode) {}
+
   package func open(at address: String?) async -> [PlacementAction] {
     // A failure is only logged: the store keeps the address in memory, and writes it if it inserts the lease again.
     do { if let address { try await shared.noteJoined(at: address) } } catch {
@@ -129,9 +137,11 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
     case .leaseRegained:
       local.execution.work.assumeIsolated { $0.endFence() }
       core.lifecycle.resume()
+      core.lifecycle.noteReconnection()
       reconciliation.request()
     case .queued(let names): core.tasks.start { await self.backlogs.reloadPaced(names) }
     case .recovered:
+      core.lifecycle.noteReconnection()
       core.tasks.start { await self.backlogs.reload(nil) }
       // A failover may have lost attempts, and a slow check before it may have put off the next by a minute.
       core.tasks.start { await self.checkHolders() }
@@ -337,6 +347,8 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
 
   package nonisolated func membershipKeeper(of cluster: ClusterNode) -> MembershipKeeper? { nil }
   package nonisolated func refuseIfMoving(_ id: JobID) {}
+  package nonisolated func isStranded(_ job: Job) -> Bool { false }
+
   package nonisolated func waitForArrivals(of runner: RunnerName?) -> Bool { true }
   package nonisolated func retryForOwner(_ job: Job, timeout: Double?) throws(SupervisorError) {
     throw .runnerNotFound(job.runner)
@@ -351,5 +363,7 @@ package actor LeasedOwnership: NodeActor, RunnerOwnership {
   }
 
   package func status() async -> OwnershipStatus { OwnershipStatus(sharedStore: await shared.sharedStatus()) }
+  package func problems() -> [Problem] { [] }
+
   package nonisolated var isolationOutcome: String? { "its runners have moved to other nodes" }
 }

@@ -14,6 +14,9 @@ package actor PeerLeases: NodeActor {
   private(set) var holders: [NodeName] = []
   /// The members whose port a poll is probing.
   private var probed: Set<MemberName> = []
+  /// The exited processes, with the leases that were ended. A database that loses commits may bring those back, but any
+  /// other lease belongs to a later process, which a firewall may hide.
+  private var ended: [MemberName: (run: UInt64, sessions: [Int64])] = [:]
 
   init(_ core: NodeCore, _ shared: any ClusterStore) {
     self.core = core
@@ -88,8 +91,7 @@ package actor PeerLeases: NodeActor {
         ending.isSurrendered = answer == .over
       }
       guard case .end = verdict else { continue }
-      let ended = try await mappingStoreErrors(await shared.end([ending]))
-      if !ended.isEmpty {
+      if try await !mappingStoreErrors(await shared.end([ending])).isEmpty {
         core.logger.notice(
           "a node's lease has expired", metadata: ["node": "\(lease.node)", "silent": "\(lease.silence)"])
       }
@@ -120,7 +122,7 @@ package actor PeerLeases: NodeActor {
 
   // MARK: Processes known to be dead
 
-  /// A host may refuse connections only after its reboot, and the database may have been down at the first probe.
+  /// The database may have been down at the first probe.
   private func probeFailedHolders() {
     for name in holders {
       guard let member = view.ownership.members[name.member], member.state == .failed,
@@ -131,7 +133,7 @@ package actor PeerLeases: NodeActor {
   }
 
   private func probeAgain(_ member: Member) async {
-    if await endLeaseIfRefused(of: member) { reconciliation.request() }
+    if await endLeaseIfExited(of: member) { reconciliation.request() }
     probed.remove(member.name)
   }
 
@@ -162,25 +164,28 @@ package actor PeerLeases: NodeActor {
   }
 
   func endLease(of member: Member) async {
-    _ = await endLeaseIfRefused(of: member)
+    _ = await endLeaseIfExited(of: member)
     reconciliation.request()
   }
 
-  /// Ends a failed member's lease early if its host refuses connections to its port: the process is then gone, and its
-  /// guard has killed its jobs. A timeout proves nothing.
+  /// Ends a failed member's lease early if its process has certainly exited, so that its guard has killed its jobs.
   ///
   /// The lease of a process that has just started, and does not listen yet, is never ended: the store returns only the
   /// leases of processes that have already listened at this address, and they are read before the connection attempt.
-  private func endLeaseIfRefused(of member: Member) async -> Bool {
+  private func endLeaseIfExited(of member: Member) async -> Bool {
     guard core.lifecycle.phase == .open, member.name != node.member else { return false }
     let name = member.nodeName
     do throws(SupervisorError) {
-      let leases = try await mappingStoreErrors(await shared.leases(of: name, at: member.profile.address.rawValue))
-      guard !leases.isEmpty, await PortProbe.isRefused(at: member.profile.address.rawValue, on: core.loop) else {
+      var leases = try await mappingStoreErrors(await shared.leases(of: name, at: member.profile.address.rawValue))
+      if let known = ended[member.name], known.run == member.profile.startedAt {
+        leases.removeAll { !known.sessions.contains($0.session) }
+      }
+      guard !leases.isEmpty, await view.cluster?.hasExited(member, at: member.profile.address.rawValue) == true else {
         return false
       }
       try? await core.loop.sleep(for: PortProbe.guardTime)
       _ = try await mappingStoreErrors(await shared.end(leases))
+      ended[member.name] = (member.profile.startedAt, leases.map(\.session))
       core.logger.notice("a node's process has exited; its lease was ended", metadata: ["node": "\(name)"])
       return true
     } catch {

@@ -70,7 +70,7 @@ actor SharedBacklogs: NodeActor {
   /// Keeps jobs behind `position` from starting until `insert` has added the jobs that other nodes have enqueued for
   /// this runner, so that those are not overtaken.
   nonisolated func expectJobs(of name: RunnerName, after position: Int64) {
-    queue(of: name)?.assumeIsolated { $0.expect(position + 1, of: transferFromStore(of: name)) }
+    queue(of: name)?.assumeIsolated { $0.expectJobs(after: position, of: transferFromStore(of: name)) }
   }
 
   /// Enqueues a batch of the jobs that `expectJobs` waits for. After the last batch, the jobs behind them may start.

@@ -53,7 +53,7 @@ struct TransferRequest: Hashable, Sendable {
   let receiver: NodeName
   /// Transfers that the giver has committed and the receiver has completed.
   var acknowledged: [TransferID] = []
-  /// Offered jobs that the receiver rejected, because it has a different job with the same id.
+  /// Unused. It only keeps its place in the encoding.
   var refused: [JobID] = []
   /// The giver's activity as last reported to the receiver. The giver delays its response until it has jobs to offer or
   /// its activity differs from this; `nil` asks for an immediate response.

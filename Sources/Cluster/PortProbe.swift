@@ -1,6 +1,6 @@
 import EventLoop
 
-/// Tells a node whose process is gone from one that is silent.
+/// Tells a port that is closed from a host that is silent. A firewall may refuse it too; see `Lifelines`.
 package enum PortProbe {
   /// How long to give a dead node's guard process to kill its jobs, which takes a few milliseconds.
   package static let guardTime = Duration.milliseconds(200)
