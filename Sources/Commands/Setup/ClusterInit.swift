@@ -68,7 +68,7 @@ struct ClusterInit: AsyncParsableCommand {
     adopted?.keepKeys(in: &credentials)
     if let adopted { credentials.keepLease(of: adopted.node) }
     guard leaseSeconds == nil || credentials.parts[.postgresURL] != nil else {
-      throw CommandFailure.usage("--node-lease needs --postgres; SQLite nodes have no lease")
+      throw CommandFailure.usage("--node-lease needs --postgres; with SQLite, cluster.profile sets the lease")
     }
     credentials.leaseSeconds = leaseSeconds ?? credentials.leaseSeconds
     let token = JoinToken(addresses: ["\(plan.apiAddress)"], fingerprint: credentials.authority.fingerprint)
@@ -86,14 +86,7 @@ struct ClusterInit: AsyncParsableCommand {
   }
 
   private static func describe(leaseSeconds: Double?) -> String {
-    guard let leaseSeconds else {
-      return """
-        Running jobs survive a database outage of 7 s, and a silent host's jobs restart after about 15 s. For a managed
-        database, whose failover takes longer, set store.postgres.lease_seconds to 240 on every node; both times then rise
-        to 3 or 4 minutes.
-        """
-    }
-    let lease = Duration.seconds(leaseSeconds)
+    let lease = leaseSeconds.map(Duration.seconds) ?? PeerLease.defaultLength
     let outage = PeerLease.workingTime(of: lease) - min(lease / 3, PeerLease.longestRenewalInterval)
     return "Running jobs survive a database outage of \(outage.components.seconds) s, and a silent host's own jobs "
       + "restart after about \(lease.components.seconds) s."
@@ -101,12 +94,11 @@ struct ClusterInit: AsyncParsableCommand {
 
   private func report(_ plan: NodePlan, _ token: JoinToken, _ issued: IssuedToken, _ credentials: ClusterCredentials) {
     let usesSQLite = credentials.parts[.postgresURL] == nil
-    if !usesSQLite, credentials.leaseSeconds == nil { StandardStreams.error(NodeLeaseOption.noteOnDefault) }
     let recoveryFile = "\(plan.node.dataDirectory)/\(NodePlan.recoveryFile)"
     let urlFile = "\(plan.node.dataDirectory)/\(ClusterCredentials.Part.postgresURL.rawValue)"
     let storeNote =
       usesSQLite
-      ? "With SQLite, a dead node's jobs wait until it returns; with --postgres, its peers take them over.\n"
+      ? "\(ClusterJoin.storeChoices)\n"
       : """
       The node connects to the database when it starts, with the connection string in \(urlFile).
       \(Self.describe(leaseSeconds: credentials.leaseSeconds))
@@ -127,7 +119,7 @@ struct ClusterInit: AsyncParsableCommand {
       \(plan.heading)\(storeNote)Move \(recoveryFile) to a safe place off this machine; it holds the cluster's keys.
 
       \(restore)\(options.startInstructions(for: plan))Then, within \(JoinToken.defaultSeconds / 3600) hours, run this on each other machine:
-        hero-supervisor cluster join \(token.text)
+        hero-supervisor cluster join \(usesSQLite ? "--sqlite " : "")\(token.text)
 
       """)
   }

@@ -17,6 +17,8 @@ struct ClusterJoin: AsyncParsableCommand {
       node becomes a member when you start it. Pass --postgres only if this machine
       needs another connection string for the cluster's database.
 
+      The second node of a cluster that uses SQLite needs --sqlite.
+
       With PostgreSQL, the node may take the name of a member that is gone, unless a
       service or runner is pinned to it.
 
@@ -38,12 +40,21 @@ struct ClusterJoin: AsyncParsableCommand {
   )
   var endpoint: [String] = []
 
+  @Flag(help: "Accept that this cluster uses SQLite, which keeps each job on one node only.") var sqlite = false
+
+  /// What a second node means for a cluster that uses SQLite.
+  static let storeChoices = """
+    With SQLite, each job is stored on one node: it waits while that node is down, and is lost with its disk. Before you add a node, choose:
+      - to have peers take jobs over, run `hero-supervisor store move --postgres URL`;
+      - to stay with SQLite, pass --sqlite to `cluster join`.
+    """
+
   func run() async throws {
     var plan = try options.plan()
     let loop = try EventLoop(name: "hero-setup")
     loop.start()
     let request = try JoinRequest(readToken(), endpoints: endpoint, for: plan, on: loop)
-    let (usesPostgres, members, source) = try await request.check()
+    let (usesPostgres, memberCount, members, source) = try await request.check()
     await plan.chooseListeners(source: source, on: loop)
     let address = plan.node.cluster.advertise ?? plan.node.cluster.listen
     plan.confinement = options.confines(byDefault: members.contains(where: \.confinesJobs))
@@ -53,6 +64,15 @@ struct ClusterJoin: AsyncParsableCommand {
     }
     guard usesPostgres || plan.postgresURL == nil else {
       throw CommandFailure.usage("--postgres: this cluster uses SQLite")
+    }
+    if usesPostgres, sqlite { throw CommandFailure.usage("--sqlite: this cluster uses PostgreSQL") }
+    guard usesPostgres || sqlite || memberCount > 1 else {
+      throw CommandFailure.usage(
+        "this cluster uses SQLite, which stores each job on one node: it waits while that node is down, and is lost with its disk",
+        hints: [
+          "to have peers take jobs over, first run `hero-supervisor store move --postgres URL` on the existing node",
+          "to stay with SQLite, pass --sqlite",
+        ])
     }
     let credentials = try await NewDataDirectory.fill(plan.node.dataDirectory) { directory in
       var (credentials, seeds) = try await request.send(advertising: address)

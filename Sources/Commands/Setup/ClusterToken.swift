@@ -46,6 +46,7 @@ struct ClusterToken: ParsableCommand {
       StandardStreams.error(
         "created the token \(answer[cell: "id"]) for `hero-supervisor cluster join`, valid until \(answer[cell: "expires_at"])\n"
       )
+      if answer["needs_sqlite_flag"] == true { StandardStreams.error("\(ClusterJoin.storeChoices)\n") }
       StandardStreams.out("\(token)\n")
     }
   }

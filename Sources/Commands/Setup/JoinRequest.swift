@@ -37,7 +37,9 @@ struct JoinRequest {
 
   /// Checks the token, the name and the way to the cluster port, without changing anything.
   /// - Returns: as `source`, the address of this machine from which a member was reached.
-  func check() async throws(CommandFailure) -> (usesPostgres: Bool, members: [NodeIsolation], source: SocketAddress?) {
+  func check() async throws(CommandFailure) -> (
+    usesPostgres: Bool, memberCount: Int, members: [NodeIsolation], source: SocketAddress?
+  ) {
     let answer = try await call(isDryRun: true, address: nil)
     for name in answer["pinned_services"]?.strings ?? [] {
       let text =
@@ -49,7 +51,10 @@ struct JoinRequest {
     for seed in Self.seeds(in: answer) {
       let (source, problem) = await connect(to: seed)
       guard let reason = problem else {
-        return (answer["store"] == "postgres", [NodeIsolation](json: answer["isolation"]), source)
+        return (
+          answer["store"] == "postgres", Int(answer["members"]?.intValue ?? Int64(Self.seeds(in: answer).count)),
+          [NodeIsolation](json: answer["isolation"]), source
+        )
       }
       reasons.append("\(seed): \(reason)")
     }

@@ -4,13 +4,10 @@ import Terminal
 
 /// The flag of the commands that give a cluster its database.
 struct NodeLeaseOption: ParsableArguments {
-  static let noteOnDefault =
-    "note: pass --node-lease 2m, or set store.postgres.lease_seconds, so that jobs survive a restart of the database\n"
-
   @Option(
     help: ArgumentHelp(
       "Each node's lease on PostgreSQL. Running work survives a database outage of 80% of it, less 5 s; a silent "
-        + "host's own work waits for all of it. (default: 15s)", valueName: "time"))
+        + "host's own work waits for all of it. (default: 2m)", valueName: "time"))
   var nodeLease: String?
 
   func seconds() throws(CommandFailure) -> Double? {

@@ -44,7 +44,6 @@ struct StoreMove: AsyncParsableCommand {
     let follower = MoveFollower(
       try NodeConnection.open(client), url: try url(), without: omitted, leaseSeconds: try lease.seconds())
     let plan = try await follower.plan()
-    if plan.state == .planned, lease.nodeLease == nil { StandardStreams.error(NodeLeaseOption.noteOnDefault) }
     if plan.state != .planned, lease.nodeLease != nil {
       StandardStreams.error(
         "note: the nodes keep the lease with which the move began; store.postgres.lease_seconds changes it\n")
@@ -93,9 +92,7 @@ struct StoreMove: AsyncParsableCommand {
   }
 
   private func confirm(_ question: String) throws(CommandFailure) {
-    if yes { return }
-    guard Question.canBeAsked else { throw .usage("nothing was changed; pass --yes to confirm without a terminal") }
-    guard Question.isConfirmed(question) else { throw .failed("cancelled; nothing was changed") }
+    if !yes { try Question.requireConsent(question) }
   }
 
   private func describe(_ plan: MoveStatus) -> String {
