@@ -147,6 +147,12 @@ class Node:
         except (ConnectionError, FileNotFoundError):
             return False
 
+    def has_started(self):
+        """Whether the node is ready, or only lacks a majority."""
+        with contextlib.suppress(ConnectionError, FileNotFoundError):
+            return self.is_ready() or "no majority" in self.http("GET", "/ready")[1]
+        return False
+
     def stop(self):
         self.process.terminate()
         status = self.process.wait(PATIENCE)

@@ -246,7 +246,10 @@ class Cluster:
         for node in nodes:
             # The first node to return would wait in vain for its former peers.
             is_first = node.process and not self.running and "join_timeout_seconds" not in self.config["cluster"]
-            node.start(["env", f"{JOIN_TIMEOUT}=1"] if is_first and JOIN_TIMEOUT not in node.variables else [])
+            node.launch(["env", f"{JOIN_TIMEOUT}=1"] if is_first and JOIN_TIMEOUT not in node.variables else [])
+            wait_for(f"{node.name} to be ready, or to wait for its peers", node.has_started)
+        for node in nodes:
+            wait_for(f"{node.name} to be ready", node.is_ready)
         wait_for(lambda: f"the nodes to see each other: {self.views()}", self.is_connected)
 
     def views(self):
@@ -264,6 +267,14 @@ class Cluster:
     def stop(self, *nodes):
         for node in nodes:
             node.stop()
+
+    def lose(self, node):
+        """Kills a node and makes the cluster forget it, with its jobs."""
+        self.kill(node)
+        others = [other for other in self.nodes if other is not node]
+        wait_for("the failure", lambda: all(members(other)[node.name] == "failed" for other in others))
+        others[0].cli("cluster", "forget", node.name, "--yes")
+        wait_for("the removal", lambda: all(node.name not in members(other) for other in others))
 
     def kill(self, *nodes):
         for node in nodes:

@@ -70,12 +70,16 @@ def test_all_addresses_change(sandbox, store):
     for node in cluster.nodes:
         address = f"127.0.0.1:{sandbox.port()}"
         node.variables |= {"HERO_CLUSTER_LISTEN": address, "HERO_CLUSTER_JOIN_TIMEOUT_SECONDS": "0.2"}
-        node.start()
+    n1.start()
+    n2.launch()
     if "sqlite" in store:
+        wait_for("the API", lambda: "node ready" in (sandbox.path / "n2.log").read_text().split("node stopped")[-1])
+        assert not n2.is_ready()
         assert "cluster.seeds" in wait_for("the report", lambda: problems(n2, "node_alone"))[0]["remedy"]
         n2.stop()
         n2.variables["HERO_CLUSTER_SEEDS"] = n1.variables["HERO_CLUSTER_LISTEN"]
-        n2.start()
+        n2.launch()
+    wait_for("n2 to be ready", n2.is_ready)
     wait_for("one cluster", lambda: members(n1) == members(n2) == {"n1": "alive", "n2": "alive"})
 
 

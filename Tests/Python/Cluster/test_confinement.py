@@ -155,7 +155,7 @@ def test_a_worker_confines_its_jobs(nodes):
 def test_weaker_members_are_named(nodes):
     first, weak = nodes[0], Machine(nodes[0].sandbox, "n4")
     assert "warning" not in first.call("key.create", name="before", scopes=["user"])
-    flags = ["--name", "n4", "--api", weak.address, "--cluster", weak.peers, "--no-confine"]
+    flags = ["--name", "n4", "--api", weak.address, "--cluster", weak.peers, "--no-confine", "--sqlite"]
     shortfall = "n4 isolates shell jobs less than n1 (unconfined instead of confined)"
     assert shortfall in weak.cli("cluster", "join", first.call("token.create")["token"], *flags).stderr
     weak.start()

@@ -30,11 +30,11 @@ def test_init_sets_the_node_lease_and_join_copies_it(sandbox, new_store):
     default.init("--postgres", url)
     assert default.lease is None
 
-    token = n1.init("--postgres", url, "--node-lease", "2m")
+    token = n1.init("--postgres", url, "--node-lease", "3m")
     n1.start()
     n2.join(token).start()
-    assert (n1.lease, n2.lease) == (120, 120)
-    assert leases_in_force(url) == ["n1|120", "n2|120"]
+    assert (n1.lease, n2.lease) == (180, 180)
+    assert leases_in_force(url) == ["n1|180", "n2|180"]
 
 
 def test_store_move_sets_the_lease_of_every_node(sandbox, new_store):
@@ -42,7 +42,7 @@ def test_store_move_sets_the_lease_of_every_node(sandbox, new_store):
     n1, n2, n3 = (ConfiguredMachine(sandbox, name) for name in ("n1", "n2", "n3"))
     token = n1.init()
     wait_until_linked([n1.start(), n2.join(token).start()])
-    n2.run("store", "move", "--postgres", url, "--node-lease", "2m", "--yes")
+    n2.run("store", "move", "--postgres", url, "--node-lease", "3m", "--yes")
     wait_for_postgres(n1, n2)
-    assert (n1.lease, n2.lease, n3.join(token).lease) == (120, 120, 120)
-    assert leases_in_force(url) == ["n1|120", "n2|120"]
+    assert (n1.lease, n2.lease, n3.join(token).lease) == (180, 180, 180)
+    assert leases_in_force(url) == ["n1|180", "n2|180"]

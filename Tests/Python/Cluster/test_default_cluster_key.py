@@ -30,7 +30,7 @@ def test_a_member_whose_default_key_has_changed_starts_no_second_cluster(sandbox
     second.launch()
     wait_for("the advice", lambda: not second.is_ready() and "same cluster.keys" in readiness(second))
     first.stop()
-    wait_for("the node to be ready", second.is_ready)
+    wait_for("the other reason", lambda: "no majority" in readiness(second))
 
 
 def readiness(node):

@@ -173,7 +173,7 @@ def test_outputs_are_collected_across_a_restart(sandbox, new_store):
     assert (client.returncode, len(output)) == (0, 20 * 9000)
 
 
-def test_incomplete_listings_and_unchecked_ids_are_reported(sandbox, new_store):
+def test_incomplete_listings_are_reported_and_new_ids_need_no_warning(sandbox, new_store):
     cluster = Cluster(sandbox, new_store("sqlite"), size=2)
     owner, other = cluster.nodes
     cluster.runner("r", owner)
@@ -190,7 +190,7 @@ def test_incomplete_listings_and_unchecked_ids_are_reported(sandbox, new_store):
     assert "cannot list all jobs" in run(owner, "--after", "few", "true", check=False).stderr
     run(owner, "--detach", "--after", "future", "true")
     for arguments in [[], ["--detach"], ["--array", "1-2"]]:
-        assert run(owner, *arguments, "true").stderr.count("n2 cannot be reached; job ids") == 1
+        assert run(owner, *arguments, "true").stderr.count("n2") == 0
 
 
 def test_a_download_continues_after_a_member_and_its_hint_works(node):

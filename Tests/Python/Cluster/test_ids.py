@@ -1,10 +1,9 @@
 """An id names one job, and unique keys hold, in a whole SQLite cluster.
 
-With the harness's profile, a member has 6 s to reply to the check of an id, and is then skipped. The tests that count
-on every reply are marked `timing`.
+With the harness's profile, a member has 6 s to reply to the check of an id, and its peers then answer for it. The tests
+that count on every reply are marked `timing`. Duplicates arise when a forgotten member returns.
 """
 
-import contextlib
 import json
 import re
 import signal
@@ -16,10 +15,6 @@ from live_nodes import job, wait_for
 
 TAKEN = -32004
 LATER = "2090-01-01T00:00:00Z"
-
-
-class SlowMember(Exception):
-    """A submission was accepted without a reply from every member."""
 
 
 @pytest.fixture
@@ -99,45 +94,37 @@ def test_a_unique_key_holds_on_former_owners(cluster, gates):
 def test_concurrent_creators_and_transfers_leave_one_job_per_id(cluster):
     n1, n2, n3 = cluster.nodes
 
-    def submit(node, jobs):
-        outcomes, silent = exchange(node, "jobs.submit", jobs=jobs)
-        if silent:
-            raise SlowMember
-        return [outcome.get("error", {}).get("code") for outcome in outcomes]
-
     def decide(node, jobs):
-        return wait_for("a decision", lambda: set(TRANSIENT).isdisjoint(found := submit(node, jobs)) and found)
+        return wait_for("a decision", lambda: set(TRANSIENT).isdisjoint(found := codes(node, jobs)) and found)
 
-    # Ids are exclusive among the members that reply in time, so a round with a slower one proves nothing.
-    for context in "12345":
-        ids = [f"j{context}-{number:03}" for number in range(300)]
-        a, b = ([echo(job_id, runner, run_at=LATER, context_id=context) for job_id in ids] for runner in "ab")
-        cluster.move("a", n1)
-        with contextlib.suppress(SlowMember), ThreadPoolExecutor() as pool:
-            first, second = pool.map(decide, [n1, n2], [a, b])
-            assert all({one, other} == {None, TAKEN} for one, other in zip(first, second, strict=True))
-            moves = pool.submit(lambda: [cluster.move(runner, node) for node in (n3, n1, n2) for runner in "ab"])
-            while not moves.done():
-                for before, now in zip(first + second, submit(n3, a + b), strict=True):
-                    assert now in (before, *TRANSIENT)
-            moves.result()
-            assert sorted(found["id"] for found in n3.jobs(context_id=context)) == ids
-            return
-    pytest.fail("a member was too slow in every round")
+    ids = [f"j{number:03}" for number in range(300)]
+    a, b = ([echo(job_id, runner, run_at=LATER) for job_id in ids] for runner in "ab")
+    with ThreadPoolExecutor() as pool:
+        first, second = pool.map(decide, [n1, n2], [a, b])
+        assert all({one, other} == {None, TAKEN} for one, other in zip(first, second, strict=True))
+        moves = pool.submit(lambda: [cluster.move(runner, node) for node in (n3, n1, n2) for runner in "ab"])
+        while not moves.done():
+            for before, now in zip(first + second, codes(n3, a + b), strict=True):
+                assert now in (before, *TRANSIENT)
+        moves.result()
+    assert sorted(found["id"] for found in n3.jobs()) == ids
 
 
 @pytest.mark.timing
-def test_a_silent_member_is_named_until_it_replies(cluster):
+def test_only_the_ids_of_a_silent_member_are_refused_until_it_replies(cluster):
     n1, n2, n3 = cluster.nodes
+    cluster.runner("c", n3)
+    n3.call("job.run", job=echo("held", "c"))
     n3.process.send_signal(signal.SIGSTOP)
     for node in (n1, n2):
-        assert unchecked(node, "jobs.create", job=echo("1", "a")) == "n3"
-        assert unchecked(node, "job.run", job=echo("2", "a")) == "n3"
-        assert unchecked(node, "jobs.submit", jobs=[echo("3", "a")]) == "n3"
-        assert unchecked(node, "jobs.submit", jobs=[echo("4", "a")], atomic=True) == "n3"
+        assert unchecked(node, "jobs.create", job=echo("1", "a")) is None
+        assert unchecked(node, "job.run", job=echo("2", "a")) is None
+        assert unchecked(node, "jobs.submit", jobs=[echo("3", "a")]) is None
+        assert unchecked(node, "jobs.submit", jobs=[echo("4", "a")], atomic=True) is None
         assert error_code(node, "jobs.create", job=echo("1", "b")) == TAKEN
+        assert error_code(node, "jobs.create", job=echo("held", "b")) in TRANSIENT
     n3.process.send_signal(signal.SIGCONT)
-    wait_for("n3 to be asked again", lambda: unchecked(n2, "jobs.create", job=echo("1", "a")) is None)
+    wait_for("n3 to be asked again", lambda: error_code(n2, "jobs.create", job=echo("held", "b")) == TAKEN)
 
 
 @pytest.mark.timing
@@ -146,10 +133,9 @@ def test_duplicates_of_an_outage_resolve_to_one_job_and_none_is_lost(cluster, ga
     for job_id in ("same", "unstarted", "differs", "running", "queued"):
         n1.call("job.run", job=echo(job_id, "a", "first"))
     assert codes(n1, [echo("moving", "a", "first", run_at=LATER)]) == [None]
-    cluster.kill(n1)
-    wait_for("n1 to fail", lambda: members(n2)["n1"] == members(n3)["n1"] == "failed")
+    cluster.lose(n1)
     settled(n2, "job.run", job=echo("same", "a", "first"))
-    assert unchecked(n2, "jobs.create", job=echo("unstarted", "a", "first")) == "n1"
+    assert unchecked(n2, "jobs.create", job=echo("unstarted", "a", "first")) is None
     n2.call("job.run", job=echo("differs", "b", "second"))
     n2.call("job.run", job=echo("moving", "a", "second"))
     n2.call("runner.update", name="b", concurrency=1)
@@ -191,8 +177,7 @@ def test_a_running_duplicate_keeps_its_artifacts(cluster, gates):
     n1, n2, _ = cluster.nodes
     n1.call("job.run", job=echo("running", "a", "first"))
     n1.call("job.run", job=echo("waiting", "a", "first"))
-    cluster.kill(n1)
-    wait_for("n1 to fail", lambda: members(n2)["n1"] == "failed")
+    cluster.lose(n1)
     second = gates.job("running", "b", artifacts=["out"])
     second["payload"] += "; echo kept >out"
     assert codes(n2, [second, echo("waiting", "b", "second", run_at=LATER)]) == [None, None]
@@ -226,8 +211,7 @@ def test_duplicates_with_different_artifacts_are_both_kept(sandbox, new_store):
         return sorted(node.http("GET", f"/artifacts?job={found['id']}&path=f")[1] for found in node.jobs())
 
     run_and_export(n1)
-    cluster.kill(n1)
-    wait_for("n1 to fail", lambda: members(n2)["n1"] == "failed")
+    cluster.lose(n1)
     run_and_export(n2)
     cluster.start(n1)
     wait_for("the duplicates to be settled", lambda: contents(n1) == ["n1", "n2", "same"])

@@ -38,6 +38,9 @@ class Machine(Member):
     def run(self, *arguments, status=0, stdin="", cwd=None):
         options = dict(env=ENVIRONMENT | self.variables, capture_output=True, text=True, timeout=PATIENCE)
         done = subprocess.run([BINARY, *arguments], input=stdin, cwd=cwd or self.sandbox.path, **options)
+        # The second node of a SQLite cluster makes its choice, unless a usage error is what the test expects.
+        if status != 2 and done.returncode == 2 and "pass --sqlite" in done.stderr:
+            return self.run(*arguments, "--sqlite", status=status, stdin=stdin, cwd=cwd)
         assert done.returncode == status, done.stderr
         return done.stderr if status else done.stdout
 
@@ -120,7 +123,8 @@ def test_cluster_outlives_its_first_node(machines, store):
     n1, n2, n3, n4 = machines
     printed = n1.set_up("init", *store_flags(store))
     assert ("With SQLite" in printed) == ("sqlite" in store)
-    first = printed.split("hero-supervisor cluster join ")[1].strip()
+    first = printed.split("hero-supervisor cluster join ")[1].split()[-1]
+    assert ("cluster join --sqlite hero1-" in printed) == ("sqlite" in store)
     n1.start()
     n2.set_up("join", "-", stdin=f"\ufeff{first[:50]}\r\n{first[50:]}\r\n")
     assert {path.stat().st_mode & 0o777 for path in n2.data.iterdir()} == {0o600}
@@ -268,8 +272,8 @@ def test_certificates_renew_without_the_first_node(machines):
     n1.start()
     n2.join(token).start()
     n3.join(token)
-    n2.stop()
     n1.stop()
+    n2.stop()
 
     n2.age_certificate(-DAY)
     n2.variables |= {"HERO_LOG_LEVEL": "debug", "HERO_CLUSTER_JOIN_TIMEOUT_SECONDS": "0"}

@@ -29,7 +29,9 @@ def test_a_full_restart_remembers_the_missing_member(sandbox, cluster, how):
     assert n1.call("job.run", job=job("before", "r")) == {"success": "done"}
     wait_for("the claims on disk", lambda: b"registered-last" in (n1.data / "cluster.peers.state").read_bytes())
     wait_for("the settings on disk", lambda: b"workers=remote" in (n1.data / "records").read_bytes())
-    getattr(cluster, how)(n1, n2, n3)
+    # After a stop of n2, the others could not start without n3.
+    getattr(cluster, how)(n1)
+    cluster.kill(n2, n3)
     (n2.data / "cluster.peers.state").write_text("damaged")
 
     cluster.start(n1, n2)
@@ -95,6 +97,6 @@ def test_results_name_the_node_whose_part_they_lack(cluster):
         return n1.call("job.get", job_id="dependent")["waiting"]
 
     wait_for(waiting, lambda: "unreachable node n3" in waiting())
-    assert "loses all queued, running and finished jobs" in n1.cli("cluster", "forget", "n3").stderr
+    assert "finished jobs and undelivered webhook messages" in n1.cli("cluster", "forget", "n3", "--yes").stderr
     assert "forgotten node n3" in waiting()
     assert n1.call("events.list", after=cursor)["gaps"] == ["n3"]

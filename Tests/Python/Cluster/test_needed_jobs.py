@@ -85,5 +85,5 @@ def test_retention_waits_for_a_sqlite_member_that_is_down(sandbox):
     seen = len(log.read_text())
     wait_for("retention", lambda: "jobs on n2 may need them" in log.read_text()[seen:] or not ids(node))
     assert ids(node) == {"needed"}
-    wait_for("the peer to be forgotten", lambda: node.cli("cluster", "forget", "n2", check=False).returncode == 0)
+    wait_for("the peer to be forgotten", lambda: node.cli("cluster", "forget", "n2", "-y", check=False).returncode == 0)
     wait_for("retention", lambda: not ids(node))

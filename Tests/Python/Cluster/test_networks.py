@@ -24,7 +24,7 @@ until ip link show first | grep -q 'state UP' && second ip link show second | gr
 form() {
   token=$(first "$0" cluster init "$@" | grep -o 'hero1-.*')
   start first
-  second "$0" cluster join "$token" >&2
+  second "$0" cluster join --sqlite "$token" >&2
   start second
 }
 report() {

@@ -80,8 +80,8 @@ def spooled(node, pattern="*"):
 
 def start(sandbox, store, size):
     """n1 owns the runners `own` and `peer`. n2 executes the jobs of `peer`."""
-    # Without a drain, a stopping node does not wait for results that it cannot deliver.
-    config = {"jobs": {"slots": 8, "max_output_bytes": 8 << 20, "drain_seconds": 0}}
+    # An upload of artifacts takes some seconds to fail, and a stopping node has to outlast that.
+    config = {"jobs": {"slots": 8, "max_output_bytes": 8 << 20, "drain_seconds": 5}}
     cluster = Cluster(sandbox, store, 0, config, SHORTEST_DELAYS | {JOIN_TIMEOUT: "1"})
     cluster.start(*[cluster.add(config={"cluster": {"labels": ["peer"] if n == 1 else []}}) for n in range(size)])
     cluster.runner("own", cluster.nodes[0], concurrency=8)

@@ -42,7 +42,7 @@ def test_rotation_keeps_a_removed_node_out(machines, sandbox):
     for keys in ([old, new], [new, old], [new]):
         for machine in (n1, n2):
             reload_keys(machine, keys)
-    n3.start()
+    n3.launch()
     wait_for("the refusal", lambda: "another cluster name or key" in n3.log)
     n1.run("secret", "set", "password", "--runner", "default", stdin="hunter2")
     wait_for("the secret", lambda: n2.call("secret.list"))

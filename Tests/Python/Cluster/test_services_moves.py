@@ -221,7 +221,7 @@ def test_a_machine_cannot_take_the_name_that_a_service_waits_for(sandbox):
     first.run("service", "create", "db", "--node", "db1", IDLE)
     first.run("cluster", "decommission", "db1")
     successor = Machine(sandbox, "successor")
-    flags = ["--name", "db1", "--api", successor.address, "--cluster", successor.peers]
+    flags = ["--name", "db1", "--api", successor.address, "--cluster", successor.peers, "--sqlite"]
     refused = successor.cli("cluster", "join", token, *flags, check=False)
     assert refused.returncode == 4 and "would start there without its files" in refused.stderr
     first.run("service", "stop", "db")

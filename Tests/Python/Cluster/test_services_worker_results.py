@@ -67,7 +67,7 @@ def test_results_for_a_node_that_is_down_survive_new_workers_and_a_killed_node(s
     scene.cluster.kill(scene.owner)
     wait_for("the failure", lambda: members(scene.site)["n1"] == "failed")
     gates.open(*WORKERS)
-    reason = "n2 holds 2 results of its workers for n1; start n1, or forget it"
+    reason = "n2 holds 2 results for n1; start n1, or forget it"
     wait_for(lambda: f"the problem: {scene.held()}", lambda: scene.held() == [reason])
     for worker in WORKERS:
         scene.other.cli("service", "restart", worker)
@@ -90,7 +90,7 @@ def test_forgetting_a_node_gives_up_the_results_for_it(sandbox, new_store, gates
     scene.cluster.kill(scene.owner)
     gates.open("cli")
     wait_for("the problem", scene.held)
-    scene.other.cli("cluster", "forget", "n1")
+    scene.other.cli("cluster", "forget", "n1", "--yes")
     wait_for("an empty spool", lambda: not list((scene.site.data / "spool").iterdir()) and not scene.held())
 
 

@@ -97,17 +97,15 @@ def test_a_result_for_a_dead_owner_is_named_wherever_it_blocks(sandbox, new_stor
     reason = f"{problem['cause']}; {problem['remedy']}"
     assert reason == "n2 holds 1 result for n1; start n1, or forget it"
 
-    restart = n3.cli("cluster", "restart", "n2", check=False)
-    assert restart.returncode == 1 and reason in restart.stderr and "try again later" not in restart.stderr
+    n3.cli("cluster", "restart", "n2")
     assert reason in n3.cli("cluster", "drain", "n2", "--wait", "--timeout", "8s", check=False).stderr
 
     cluster.start(n1)
     assert settled(n3, "job.result", job_id="j") == {"error": "exit status 3"}
     wait_for("the problem to end", lambda: not problems(n3, "results_held"))
-    n3.cli("cluster", "restart", "n2")
 
 
-def test_a_stop_during_an_outage_logs_the_lost_result_and_needs_no_wait_after_a_reboot(sandbox, new_store, gates):
+def test_a_stop_during_an_outage_keeps_the_result_and_needs_no_wait_after_a_reboot(sandbox, new_store, gates):
     store = new_store("postgres")
     store["postgres"]["lease_seconds"] = 600
     cluster, end = run_on_peer(sandbox, store, gates)
@@ -116,8 +114,8 @@ def test_a_stop_during_an_outage_logs_the_lost_result_and_needs_no_wait_after_a_
         for node in cluster.nodes:
             node.process.terminate()
         assert [node.process.wait(PATIENCE) for node in cluster.nodes] == [0, 0, 0]
-        [line] = [line for line in (sandbox.path / "n2.log").read_text().splitlines() if "discarded the result" in line]
-        assert "job=j" in line and "exit_status=3" in line
+        assert "discarded the result" not in (sandbox.path / "n2.log").read_text()
+        assert len(list(cluster.nodes[1].data.glob("spool/*.result"))) == 1
         reboot(cluster.nodes[0])
         wait_for("the hint", lambda: "it waits for its database" in local_error(cluster.nodes[0]))
     wait_for("the node", cluster.nodes[0].is_ready)

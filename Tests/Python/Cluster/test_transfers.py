@@ -149,8 +149,7 @@ def test_file_calls_find_a_duplicate_and_wait_for_its_node(sandbox, new_store):
     n1, n2 = cluster.nodes
     cluster.runner("a", n1)
     n1.call("job.run", job=job("j", "a", "true"))
-    cluster.stop(n1)
-    wait_for("n1 to be gone", lambda: members(n2)["n1"] in ("left", "failed"))
+    cluster.lose(n1)
     remote_runner(n2, "b")
     held = lease(n2, job("j", "b", artifacts=["f"]))
     cluster.start(n1)

@@ -77,7 +77,9 @@ def collect(binary, fixtures):
         created = first.json("cluster", "token", "create")
         yield from shape("`cluster token create` output", created)
         yield from shape("`cluster token show` output", first.json("cluster", "token", "show", created["token"]))
-        yield from shape("`cluster join` output", joined.json("cluster", "join", created["token"], *joined.flags))
+        choice = ["--sqlite"] if "--sqlite" in joined.run("cluster", "join", "--help") else []
+        joining = joined.json("cluster", "join", created["token"], *joined.flags, *choice)
+        yield from shape("`cluster join` output", joining)
         yield from shape("`cluster token revoke` output", first.json("cluster", "token", "revoke", created["token"]))
         joined.start()
         for member in (first, joined):

@@ -165,7 +165,7 @@ class Network:
         token = re.search(r"hero1-\S+", first.run(f"hero-supervisor cluster init {flags}"))[0]
         first.start()
         for host in others:
-            host.run(f"hero-supervisor cluster join {token}")
+            host.run(f"hero-supervisor cluster join {token}{'' if flags else ' --sqlite'}")
             host.start()
         for host in hosts:
             denied = host.run(f"hero-supervisor job run '! cat {DATA}/admin.secret 2>&1'")

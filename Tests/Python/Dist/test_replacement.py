@@ -28,8 +28,12 @@ JOIN_FAILED = "init: hero-join.service exited with status"
 DRAINED = "init: the stop command of hero-leave.service exited with status"
 # When the new machine boots, and whose name and address it gets: the old machine's, an earlier one's, or nobody's.
 SUCCESSIONS = [
-    ("after", "same", "same"), ("after", "new", "same"), ("after", "same", "new"), ("after", "earlier", "earlier"),
-    ("before", "new", "new"), ("before", "same", "earlier"),
+    ("after", "same", "same"),
+    ("after", "new", "same"),
+    ("after", "same", "new"),
+    ("after", "earlier", "earlier"),
+    ("before", "new", "new"),
+    ("before", "same", "earlier"),
 ]
 
 
@@ -154,7 +158,7 @@ class Group:
             if how == "power cut" and name != old.name:
                 # A failure after the new node has joined is no replacement, and needs an operator.
                 wait_for("the report", lambda: f"{old.name} is down" in new.run("hero-supervisor status || true"))
-                new.run(f"hero-supervisor cluster forget {old.name}")
+                new.run(f"hero-supervisor cluster forget --yes {old.name}")
         self.running.append(new)
         self._settle()
 

@@ -47,7 +47,7 @@ def cluster_steps(api: str, sandbox: Sandbox, examples: Examples) -> list[Step]:
     steps += start("data")
     if examples.needs_peer:
         flags = f"--data-dir n2 --name n2 --api 127.0.0.1:{sandbox.port()} --cluster 127.0.0.1:{sandbox.port()}"
-        steps.append(Step(1, f"hero-supervisor cluster token create | hero-supervisor cluster join - {flags}"))
+        steps.append(Step(1, f"hero-supervisor cluster token create | hero-supervisor cluster join --sqlite - {flags}"))
         steps += start("n2")
     return steps
 

@@ -99,8 +99,11 @@ class Machine:
             chain out {{ type filter hook output priority 0; ip daddr {{ {listed} }} {target} drop; }}
         }}"""
         run(*self.inside, "nft", "-f", "-", input=rules)
+
     def reconnect(self):
         run(*self.inside, "nft", "delete", "table", "ip", "cut")
+
+
 class Site:
     def __init__(self, sandbox, store):
         assert run("ip", "-oneline", "link", "show", "up") == "", "run Tests/Python/Unattended/check"
@@ -115,7 +118,7 @@ class Site:
         self.access = {"key": (first.data / "admin.secret").read_text().strip(), "ca_file": str(first.data / "ca.pem")}
         first.start()
         for machine in others:
-            machine.set_up("join", token)
+            machine.set_up("join", token, "--sqlite")
             machine.start()
 
     def move_to_postgres(self):
