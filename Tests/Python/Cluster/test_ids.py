@@ -10,7 +10,7 @@ import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import TRANSIENT, Cluster, error_code, exchange, members, settled
+from harness import TRANSIENT, Cluster, error_code, exchange, settled
 from live_nodes import job, wait_for
 
 TAKEN = -32004

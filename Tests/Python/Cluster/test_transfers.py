@@ -12,7 +12,7 @@ import threading
 import time
 
 import pytest
-from harness import TRANSIENT, Cluster, error_code, members, settled, sql
+from harness import TRANSIENT, Cluster, error_code, settled, sql
 from live_nodes import BINARY, ENVIRONMENT, KEY, PATIENCE, Node, Sandbox, job, wait_for
 
 STREAMING = {"jobs": {"max_output_bytes": 1 << 30}, "api": {"max_response_bytes": 1 << 20}}

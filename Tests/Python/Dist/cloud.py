@@ -133,7 +133,7 @@ class Machine:
     def log(self, whole=False):
         """Returns the output of all units since the last boot."""
         file = self.path.with_name(f"{self.label}.log")
-        return file.read_text()[0 if whole else self._log_start :] if file.exists() else ""
+        return file.read_text()[0 if whole else self._log_start:] if file.exists() else ""
 
     def wait_for_log(self, text, times=1):
         def is_logged():
@@ -185,8 +185,7 @@ class Cloud:
         self.values = {
             "PACKAGE_URL": f"http://packages.test/{package.name}",
             "PACKAGE_SHA256": hashlib.sha256(package.read_bytes()).hexdigest(),
-            "JOIN_ENDPOINT": BALANCER,
-            "DRAIN_TIMEOUT": "10m",
+            "JOIN_ENDPOINT": BALANCER, "DRAIN_TIMEOUT": "10m",
         }
         first = self.first = Machine(self, "first", POOL[0]).boot().prepare_image()
         first.write("/tmp/postgres.url", network.database())

@@ -87,16 +87,9 @@ def test_pods_stay_in_the_service_for_the_node_lease(helm):
         assert node["readinessProbe"]["periodSeconds"] * node["readinessProbe"]["failureThreshold"] == lease
 
 
-@pytest.mark.parametrize(
-    "text, seconds",
-    [
-        ("2m", 120),
-        ("1min 30s", 90),
-        ("0.05 Hours", 180),
-        ("9000ms", 9),
-        ("7.5", 7.5),
-    ],
-)
+@pytest.mark.parametrize("text, seconds", [
+    ("2m", 120), ("1min 30s", 90), ("0.05 Hours", 180), ("9000ms", 9), ("7.5", 7.5),
+])
 def test_durations_mean_what_they_mean_to_the_node(helm, text, seconds):
     variable = f"env[0].name=HERO_STORE_POSTGRES_LEASE_SECONDS,env[0].value={text}"
     for lease in f"config.store.postgres.lease_seconds={text}", variable:
@@ -112,11 +105,8 @@ def test_durations_mean_what_they_mean_to_the_node(helm, text, seconds):
 def test_image_tags(helm):
     required, digest = "--set=image.repository=hero,existingSecret=keys", "sha256:" + "a" * 64
     for flag, expected in {
-        "--set=image.tag=1234": ":1234",
-        "--set=image.tag=0": ":0",
-        "--set=image.tag=1.10": ":1.10",
-        "--values=-": ":20240131",
-        f"--set=image.digest={digest}": f"@{digest}",
+        "--set=image.tag=1234": ":1234", "--set=image.tag=0": ":0", "--set=image.tag=1.10": ":1.10",
+        "--values=-": ":20240131", f"--set=image.digest={digest}": f"@{digest}",
     }.items():
         objects = render(helm, required, flag, input="image: {tag: 20240131}")
         assert image(objects["Deployment/hero"]) == "hero" + expected
@@ -143,24 +133,11 @@ def test_renders_with_the_defaults_of_0_2_0(helm, tmp_path):
     assert render(helm, REQUIRED, chart=chart) == render(helm, REQUIRED)
 
 
-@pytest.mark.parametrize(
-    "value",
-    [
-        "existingSecret=",
-        "image.repository=",
-        "replica=2",
-        "drainSeconds=soon",
-        "config.jobs.drain_seconds=9",
-        "drainSeconds=2d",
-        "killGraceSeconds=1M",
-        "killGraceSeconds=5s1m",
-        "config.store.postgres.lease_seconds=2 moons",
-        "ingress.enabled=true",
-        "maxUnavailable=half",
-        "fullnameOverride=A_b",
-        r"podLabels.app\.kubernetes\.io/name=a",
-    ],
-)
+@pytest.mark.parametrize("value", [
+    "existingSecret=", "image.repository=", "replica=2", "drainSeconds=soon", "config.jobs.drain_seconds=9",
+    "drainSeconds=2d", "killGraceSeconds=1M", "killGraceSeconds=5s1m", "config.store.postgres.lease_seconds=2 moons",
+    "ingress.enabled=true", "maxUnavailable=half", "fullnameOverride=A_b", r"podLabels.app\.kubernetes\.io/name=a",
+])
 def test_names_a_wrong_value(helm, value):
     refused = attempt(helm, "template", "hero", CHART, REQUIRED, "--set", value)
     assert refused.returncode != 0 and value.split("=")[0].replace("\\", "") in refused.stderr
@@ -178,9 +155,7 @@ def test_pods_drain_and_are_disposable(helm, engine, binary, tmp_path, scheme):
     run(binary, "cluster", "certs", "issue", "api", "--authority", ca, *(f"--ip={address}" for address in addresses))
     files = {
         "keys": {
-            "admin-key": key,
-            "cluster-key": secrets.token_hex(32),
-            "secrets-key": secrets.token_hex(32),
+            "admin-key": key, "cluster-key": secrets.token_hex(32), "secrets-key": secrets.token_hex(32),
             "postgres-url": f"postgresql://hero:{password}@db/hero",
         },
         "tls": {"tls.crt": (ca / "api.pem").read_text(), "tls.key": (ca / "api.key").read_text()},
@@ -200,12 +175,8 @@ def test_pods_drain_and_are_disposable(helm, engine, binary, tmp_path, scheme):
 
     pods = start(addresses[:3])
     engine.start(
-        "--network-alias=db",
-        "-e=POSTGRES_USER=hero",
-        "-e=POSTGRES_DB=hero",
-        f"-e=POSTGRES_PASSWORD={password}",
-        postgres_image(),
-        network=network,
+        "--network-alias=db", "-e=POSTGRES_USER=hero", "-e=POSTGRES_DB=hero", f"-e=POSTGRES_PASSWORD={password}",
+        postgres_image(), network=network,
     )
     client = connect(pods)
     assert "MemoryError" in client.run(Job("default", "! python3 -c 'bytearray(2 << 30)' 2>&1"))

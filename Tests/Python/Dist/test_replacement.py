@@ -28,12 +28,8 @@ JOIN_FAILED = "init: hero-join.service exited with status"
 DRAINED = "init: the stop command of hero-leave.service exited with status"
 # When the new machine boots, and whose name and address it gets: the old machine's, an earlier one's, or nobody's.
 SUCCESSIONS = [
-    ("after", "same", "same"),
-    ("after", "new", "same"),
-    ("after", "same", "new"),
-    ("after", "earlier", "earlier"),
-    ("before", "new", "new"),
-    ("before", "same", "earlier"),
+    ("after", "same", "same"), ("after", "new", "same"), ("after", "same", "new"), ("after", "earlier", "earlier"),
+    ("before", "new", "new"), ("before", "same", "earlier"),
 ]
 
 

@@ -99,11 +99,8 @@ class Machine:
             chain out {{ type filter hook output priority 0; ip daddr {{ {listed} }} {target} drop; }}
         }}"""
         run(*self.inside, "nft", "-f", "-", input=rules)
-
     def reconnect(self):
         run(*self.inside, "nft", "delete", "table", "ip", "cut")
-
-
 class Site:
     def __init__(self, sandbox, store):
         assert run("ip", "-oneline", "link", "show", "up") == "", "run Tests/Python/Unattended/check"
