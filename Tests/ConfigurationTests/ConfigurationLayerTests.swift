@@ -95,7 +95,7 @@ struct ConfigurationLayerTests {
     let json = #"{"store": {"sqlite": {"path": "/a.db"}}}"#
     let url = ["HERO_STORE_POSTGRES_URL": "postgres://h/d"]
     guard case .postgres(let postgres) = try load(json, environment: url).configuration.store,
-      postgres.url == Secret("postgres://h/d"), postgres.options.lease == .seconds(15),
+      postgres.url == Secret("postgres://h/d"), postgres.options.lease == .seconds(120),
       postgres.options.connections == 4
     else {
       Issue.record("the variable does not count")

@@ -134,6 +134,7 @@ struct MajorityModel {
     guard !nodes[node].facts.voters.isEmpty || !peers(of: node).isEmpty else { return }
     let kept = nodes[node].restart?.kept
     note("n\(node) starts")
+    if kept == nil { forgottenRestart = lastRestart }
     nodes[node].run += 1
     nodes[node].facts.runs[node] = nodes[node].run
     (nodes[node].restart, nodes[node].thaw, nodes[node].adoption) = (nil, .zero, nil)
@@ -183,6 +184,7 @@ struct MajorityModel {
   mutating func restartInPlace(_ node: Int, taking time: Duration) {
     guard isAwake(node), hasLease(node) else { return }
     note("n\(node) restarts in place for \(time)")
+    lastRestart = now
     nodes[node].majority!.beginRestart()
     for peer in peers(of: node) {
       let renewal = nodes[node].majority!.renewal(at: now)
@@ -260,11 +262,15 @@ struct MajorityModel {
       keepService(node)
     }
     let copies = nodes.indices.filter { nodes[$0].runsService }
-    if copies.count > 1, !isHiddenByFirewall { violate("the service runs on \(copies)") }
+    if copies.count > 1, !isExcused { violate("the service runs on \(copies)") }
   }
 
   /// A crashed node has returned behind a firewall that refuses its port as before: a stated limit.
   private var isHiddenByFirewall = false
+  /// When the latest restart in place has begun. A node that starts anew has forgotten it: a stated limit.
+  private var lastRestart = Duration.zero
+  private var forgottenRestart = Duration.zero
+  private var isExcused: Bool { isHiddenByFirewall || now < forgottenRestart + Majority.restartTime + Self.length }
 
   private func voters(at node: Int) -> Voters {
     Voters(Dictionary(uniqueKeysWithValues: nodes[node].facts.voters.map { (Self.name($0), $1.state) }))
@@ -392,7 +398,7 @@ struct MajorityModel {
       guard nodes[node].facts.claim.epoch < epoch, hasLease(node), isAbsent(former, at: node) else { return }
       note("n\(node) takes the runner from n\(former)")
       let isSilent = nodes[node].majority!.absences[Self.name(former)]?.cause == .silent
-      if isSilent, now - time <= .seconds(1), hasLease(former), !isHiddenByFirewall {
+      if isSilent, now - time <= .seconds(1), hasLease(former), !isExcused {
         violate("n\(node) takes the runner while n\(former) has its lease")
       }
       nodes[node].facts.claim = (epoch, node)

@@ -740,12 +740,14 @@ struct BacklogWindowTests {
     #expect(waiting.map(\.position) == Array(7..<1000) && read < 200, "\(read) read")
   }
 
-  @Test func `during a transfer, the jobs that may not start yet stay in the store`() {
+  /// A shared store announces a position, and a former owner sends jobs by rank.
+  @Test(arguments: [true, false])
+  func `during a transfer, the jobs that may not start yet stay in the store`(isShared: Bool) {
     var backlog = Backlog(window: 10)
     backlog.add(runner, concurrency: 1, executors: nil, isOpen: true, isLoaded: true)
     let transfer = Backlog.Transfer(runner: runner, giver: NodeName(trusted: "n"))
-    backlog.transfers.begin(transfer)
-    var waiting = (1000..<1500).map { ticket($0, priority: 5) } + plain(100)
+    if isShared { backlog.transfers.expectJobs(after: 99, of: transfer) } else { backlog.transfers.begin(transfer) }
+    var waiting = (1000..<1500).map { ticket($0, priority: isShared ? 5 : $0.isMultiple(of: 2) ? 0 : -5) } + plain(100)
     for ticket in waiting { backlog.insert(ticket) }
     backlog.transfers.advance(transfer, to: 99)
     var (order, most) = ([Int64](), 0)

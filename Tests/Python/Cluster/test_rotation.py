@@ -61,7 +61,7 @@ def test_rotation_keeps_a_removed_node_out(machines, sandbox):
     n3.stop()
     (n3.data / "cluster.keys").write_text(new)
     seen = len(n3.log)
-    n3.start()
+    n3.launch()
     wait_for("the refusal", lambda: "its certificate" in n3.log[seen:])
     assert links(n3) == 0
     Machine(sandbox, "n4").join(n2.run("cluster", "token", "create").strip())

@@ -245,11 +245,11 @@ private struct Worker {
         return []
       }
       #expect(await eventually { await spool.resultCount == 1 })
-      #expect(await holder.attempts.isEmpty && site.files.count == 1)
+      #expect(await holder.attempts[lease(1)]?.end == nil && site.files.count == 1)
       response.open()
       _ = try await reported
       await site.drain()
-      #expect(await holder.attempts == (isAcknowledged ? [:] : [lease(1): .init(end: success)]))
+      #expect(await holder.attempts[lease(1)]?.end == (isAcknowledged ? nil : success))
     }
   }
 
@@ -291,7 +291,8 @@ private struct Worker {
       for number in [1, 2, 1, 2] {
         await #expect(throws: SupervisorError.self) { try await site.end(lease(number), success) }
       }
-      #expect(site.log.all == ["warning cannot spool a call of a worker job=j1 reason=the spool is full suppressed=0"])
+      let message = "cannot spool the output or the result of a job"
+      #expect(site.log.all == ["warning \(message) job=j1 reason=the spool is full suppressed=0"])
     }
   }
 
