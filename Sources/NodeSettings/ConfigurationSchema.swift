@@ -200,9 +200,8 @@ struct ConfigurationSchema {
     settings.retryOn = entry.optional("retry_on", .list(of: .retryCondition, what: "job outcomes")).map(Set.init)
     settings.backoff = entry.section("backoff", readBackoff)
     entry.fill(&settings.defaultTimeoutSeconds, "default_timeout_seconds", .seconds(0...secondsPerYear))
-    if let seconds = entry.optional("lease_seconds", .wholeSeconds(JobLease.lengths)) {
-      settings.leaseSeconds = seconds
-    }
+    let lease = entry.value("lease_seconds", .wholeSeconds(JobLease.lengths), default: settings.leaseSeconds)
+    if entry.has("lease_seconds") { settings.leaseSeconds = lease }
     settings.rate = entry.section("rate", readRate)
     let terms = SettingKind<[NodeTerm]>.list(
       of: .nodeTerm, what: "labels, such as \"gpu\", \"!spot\" or \"zone!=east\"")

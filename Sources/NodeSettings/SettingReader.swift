@@ -27,6 +27,9 @@ struct SettingReader {
     return true
   }
 
+  /// Whether any layer set this key.
+  func has(_ key: String) -> Bool { node[key]?.isNull == false }
+
   /// The value of a key, or its default when it is absent or wrong.
   mutating func value<T>(_ key: String, _ kind: SettingKind<T>, default fallback: T) -> T {
     let value = read(key, kind)
