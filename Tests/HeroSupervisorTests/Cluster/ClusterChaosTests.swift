@@ -180,9 +180,10 @@ struct ClusterChaosTests {
       await network.aside { $0.partition(["n1", "n2"], ["n3", "n4", "n5"]) }
       try await scene.sees("n1", ["n3": "failed", "n4": "failed", "n5": "failed"])
       try await scene.sees("n5", ["n1": "failed", "n2": "failed"])
-      // Every runner has an owner on both sides.
-      try await scene.agree(["n1", "n2"])
+      // Only the majority takes runners over.
+      let before = try await scene.owners("n1")
       try await scene.agree(["n3", "n4", "n5"])
+      #expect(try await scene.owners("n1") == before)
       try await scene.loop.sleep(for: .seconds(1))
       await network.aside { $0.heal() }
       chaos.note("the network is whole")

@@ -178,6 +178,7 @@ struct ClusterTests {
       try await scene.register("r", at: "n2")
       await scene.pause("n2")
       for name in ["n1", "n3"] { try await scene.sees(name, ["n2": "failed"]) }
+      try await scene.agree(["n1", "n3"])
       #expect(try await scene.run("meanwhile", on: "r", "echo ok", at: "n1") == ["success": "ok\n"])
       await scene.resume("n2")
       for name in names { try await scene.sees(name, ["n1": "alive", "n2": "alive", "n3": "alive"]) }

@@ -1,5 +1,6 @@
 import Foundation
 import JSONRPC
+import SupervisorClient
 import Testing
 
 // Jobs that follow their runner from node to node, by name of what went wrong once or could.
@@ -99,12 +100,19 @@ struct ClusterTransferTests {
     }
   }
 
+  /// Only then can the ids of its jobs be used again.
+  private func pauseAndForgetOwner(_ scene: ClusterScene) async throws {
+    await scene.pause("n3")
+    try await scene.agree(["n1", "n2"])
+    let refusal = await #expect(throws: ClientError.self) { try await scene.create("long", on: "r", "true", at: "n1") }
+    #expect(refusal?.code == -32005)
+    _ = try await scene.admin("cluster.forget", ["node": "n3"], at: "n1")
+  }
+
   @Test("are answered by where they ran, though they were created again elsewhere while that node seemed dead")
   func createdWhereItNeverRuns() async throws {
     try await whileLongRuns(at: "n3", profile: "lan") { scene async throws in
-      await scene.pause("n3")
-      for name in ["n1", "n2"] { try await scene.sees(name, ["n3": "failed"]) }
-      try await scene.eventually("r has an owner") { try await scene.owners("n1")["r"].map { $0 != "nobody" } ?? false }
+      try await pauseAndForgetOwner(scene)
       let owner = try await scene.owners("n1")["r"]!
       try await scene.create("long", on: "r", held(scene), at: owner)
       // Who waits already, and who asks later.
@@ -134,9 +142,7 @@ struct ClusterTransferTests {
   func createdTwice() async throws {
     try await whileLongRuns(at: "n3", profile: "lan") { scene async throws in
       try await scene.start(job: "twice", on: "r", short, at: "n3")
-      await scene.pause("n3")
-      for name in ["n1", "n2"] { try await scene.sees(name, ["n3": "failed"]) }
-      try await scene.eventually("r has an owner") { try await scene.owners("n1")["r"].map { $0 != "nobody" } ?? false }
+      try await pauseAndForgetOwner(scene)
       try await scene.create("twice", on: "r", short, at: "n1")
       await scene.resume("n3")
       // It runs `long` as before, and has handed the other over.

@@ -235,12 +235,17 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
   package func dataUsers(among members: [Member]) -> [Member] { members }
 
   package var isolationOutcome: String? {
-    view.ownership.hasRunners ? "its runners stay, since their jobs are in its own store" : nil
+    keepsRunnersInIsolation ? "its runners stay, since their jobs are in its own store" : nil
+  }
+
+  /// A node that is a majority by itself does, and any node beside the previous release.
+  private var keepsRunnersInIsolation: Bool {
+    view.ownership.hasRunners && core.lifecycle.missingVoters == nil
   }
 
   /// Logs that an isolated node keeps its runners: jobs in an embedded store cannot move without a peer link.
   private func warnOfIsolation() async {
-    guard let time = await view.lastingIsolation, view.ownership.hasRunners else { return }
+    guard let time = await view.lastingIsolation, keepsRunnersInIsolation else { return }
     core.logger.warning(
       "no member can call this node, and its runners stay here, since their jobs are in its own store",
       metadata: ["seconds": "\(time.components.seconds)"])
