@@ -238,9 +238,9 @@ package final class GossipOwnership: NodeComponent, RunnerOwnership {
     keepsRunnersInIsolation ? "its runners stay, since their jobs are in its own store" : nil
   }
 
-  /// A node that is a majority by itself does, and any node beside the previous release.
+  /// Only the first of two voters is a majority by itself. Beside the previous release, there are no voters.
   private var keepsRunnersInIsolation: Bool {
-    view.ownership.hasRunners && core.lifecycle.missingVoters == nil
+    view.ownership.hasRunners && core.lifecycle.missingVoters == nil && view.ownership.leaseholders.count < 3
   }
 
   /// Logs that an isolated node keeps its runners: jobs in an embedded store cannot move without a peer link.
