@@ -115,6 +115,9 @@ def record(binary, fixtures, kind, filling=contextlib.nullcontext):
         catalog.configure(node)
         # Beside a member that does not confine its jobs, the node would refuse the keys of scope user.
         node.variables["HERO_JOBS_CONFINE"] = "false"
+        if url:
+            # A node that opens a copy of the data waits for the lease of the killed one.
+            node.variables["HERO_STORE_POSTGRES_LEASE_SECONDS"] = "15"
         # With PostgreSQL, a clean stop leaves the file `instance.stopped`.
         node.start().stop()
         with filling(node.start()):
