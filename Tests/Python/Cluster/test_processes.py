@@ -72,7 +72,7 @@ def test_a_child_that_blocks_all_signals_gets_the_stop_before_the_script(node):
     script = f"""
         {idle_children("setsid")}
         setsid env --block-signal sleep 600 &
-        trap 'while read -r key value; do [ $key != ShdPnd: ] || echo $value; done </proc/$!/status; kill -9 $!' TERM
+        trap 'while read -r key value; do [ "$key" != ShdPnd: ] || echo $value; done </proc/$!/status; kill -9 $!' TERM
         until grep -q sleep /proc/$!/comm; do sleep 0.05; done
         echo ready
         wait"""
