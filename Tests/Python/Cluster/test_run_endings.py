@@ -185,7 +185,7 @@ def test_forgetting_a_node_ends_or_names_its_runs(sandbox, new_store, inbox):
     assert s.outcomes("single") == ["lost"]
     following = s.trigger("step", after=stuck)
 
-    s.node.cli("cluster", "forget", s.other.name)
+    s.node.cli("cluster", "forget", s.other.name, "--yes")
     assert s.end(stuck) == {"error": f"step {stuck}.one and 1 more did not complete"}
     assert "success" in s.end(f"{stuck}.report")
     s.gates.wait_for_start(f"{following}.one")
