@@ -6,7 +6,7 @@ struct MajorityModel {
   /// Each removes one rule.
   enum Fault: CaseIterable {
     case serviceOutlastsLease, trustsGossip, trustsRefusedPort, countsFromArrival, inheritsSilence, ignoresRefusal
-    case resumesWithoutSync, ignoresOtherVoters, keepsVote, forgetsRestart
+    case resumesWithoutSync, ignoresOtherVoters, keepsVote, forgetsRestart, forgetsRestartVote
     case namesWithoutMajority, forgetsNames, editsWithoutReading, editsWithoutReplication
   }
 
@@ -31,6 +31,7 @@ struct MajorityModel {
     /// The firings that it stores, and those that each peer has asked for.
     var jobs: Set<Int> = []
     var heard: [Int: Set<Int>] = [:]
+    var hasRestartMark = false
 
     /// `nil` while it is down.
     var majority: Majority?
@@ -134,7 +135,6 @@ struct MajorityModel {
     guard !nodes[node].facts.voters.isEmpty || !peers(of: node).isEmpty else { return }
     let kept = nodes[node].restart?.kept
     note("n\(node) starts")
-    if kept == nil { forgottenRestart = lastRestart }
     nodes[node].run += 1
     nodes[node].facts.runs[node] = nodes[node].run
     (nodes[node].restart, nodes[node].thaw, nodes[node].adoption) = (nil, .zero, nil)
@@ -142,6 +142,7 @@ struct MajorityModel {
     nodes[node].majority = Majority(
       me: Self.name(node), run: nodes[node].run, length: Self.length, voters: voters(at: node),
       kept: fault == .forgetsRestart ? nil : kept,
+      wasBound: nodes[node].hasRestartMark && fault != .forgetsRestart && fault != .forgetsRestartVote,
       at: fault == .inheritsSilence ? .zero : now)
     nodes[node].hadLease = hasLease(node)
     if fault != .forgetsRestart, kept != nil { followLease(node) }
@@ -184,10 +185,11 @@ struct MajorityModel {
   mutating func restartInPlace(_ node: Int, taking time: Duration) {
     guard isAwake(node), hasLease(node) else { return }
     note("n\(node) restarts in place for \(time)")
-    lastRestart = now
+    nodes[node].hasRestartMark = true
     nodes[node].majority!.beginRestart()
     for peer in peers(of: node) {
       let renewal = nodes[node].majority!.renewal(at: now)
+      nodes[peer].hasRestartMark = true
       let vote = nodes[peer].majority!.vote(on: renewal, at: now)
       receive(vote, to: renewal, from: peer, at: node, sentAt: now)
     }
@@ -262,15 +264,11 @@ struct MajorityModel {
       keepService(node)
     }
     let copies = nodes.indices.filter { nodes[$0].runsService }
-    if copies.count > 1, !isExcused { violate("the service runs on \(copies)") }
+    if copies.count > 1, !isHiddenByFirewall { violate("the service runs on \(copies)") }
   }
 
   /// A crashed node has returned behind a firewall that refuses its port as before: a stated limit.
   private var isHiddenByFirewall = false
-  /// When the latest restart in place has begun. A node that starts anew has forgotten it: a stated limit.
-  private var lastRestart = Duration.zero
-  private var forgottenRestart = Duration.zero
-  private var isExcused: Bool { isHiddenByFirewall || now < forgottenRestart + Majority.restartTime + Self.length }
 
   private func voters(at node: Int) -> Voters {
     Voters(Dictionary(uniqueKeysWithValues: nodes[node].facts.voters.map { (Self.name($0), $1.state) }))
@@ -306,6 +304,7 @@ struct MajorityModel {
 
   private mutating func renew(_ node: Int) {
     nodes[node].majority!.advance(to: now)
+    if !nodes[node].majority!.isBound(at: now) { nodes[node].hasRestartMark = false }
     if let state = nodes[node].majority!.ownState(at: now) { write(state, of: node, at: node) }
     let renewal = nodes[node].majority!.renewal(at: now)
     for peer in nodes[node].facts.voters.keys.sorted() where peer != node {
@@ -398,7 +397,7 @@ struct MajorityModel {
       guard nodes[node].facts.claim.epoch < epoch, hasLease(node), isAbsent(former, at: node) else { return }
       note("n\(node) takes the runner from n\(former)")
       let isSilent = nodes[node].majority!.absences[Self.name(former)]?.cause == .silent
-      if isSilent, now - time <= .seconds(1), hasLease(former), !isExcused {
+      if isSilent, now - time <= .seconds(1), hasLease(former), !isHiddenByFirewall {
         violate("n\(node) takes the runner while n\(former) has its lease")
       }
       nodes[node].facts.claim = (epoch, node)

@@ -9,6 +9,8 @@ extension MajorityModel {
     case returnAtVerdict
     /// An owner is cut off while it counts the vote of a peer that restarts in place.
     case cutDuringRestart
+    /// An owner restarts in place and is cut off, and both voters start anew.
+    case rebootsDuringRestart
     /// Two founders are cut off just after two nodes have joined.
     case cutAfterJoins
 
@@ -18,6 +20,7 @@ extension MajorityModel {
       case .lateVotes: .countsFromArrival
       case .returnAtVerdict: .ignoresRefusal
       case .cutDuringRestart: .forgetsRestart
+      case .rebootsDuringRestart: .forgetsRestartVote
       case .cutAfterJoins: .ignoresOtherVoters
       }
     }
@@ -40,6 +43,12 @@ extension MajorityModel {
     case .cutDuringRestart:
       model.restartInPlace(1, taking: step + jitter)
       model.isolate([0])
+    case .rebootsDuringRestart:
+      model.restartInPlace(0, taking: .seconds(30))
+      model.isolate([0])
+      model.run(for: jitter)
+      for node in 1...2 { model.crash(node, isSeen: false) }
+      for node in 1...2 { model.start(node) }
     case .cutAfterJoins:
       for node in 3..<5 { model.start(node) }
       model.run(for: .seconds(1) + jitter)

@@ -40,6 +40,13 @@ struct MajorityTests {
         && totals.edits > 20 * Self.histories)
   }
 
+  /// A founder leaves beside a joiner; a returning owner first hears of a restart in place; a voter forgets one.
+  @Test(arguments: [3015, 3116, 1732, 2302]) func `the rules hold in rare histories`(seed: UInt64) {
+    var model = MajorityModel.history(seed)
+    let hasRecovered = model.recovers()
+    #expect(hasRecovered, "\(model.violations)")
+  }
+
   /// Where the search for a failing history begins, to save time.
   private static let firstSeeds: [MajorityModel.Fault: UInt64] = [
     .serviceOutlastsLease: 23, .resumesWithoutSync: 23, .keepsVote: 48, .namesWithoutMajority: 11,
@@ -104,6 +111,28 @@ struct MajorityTests {
     for node in 0..<3 where node != missing { model.start(node) }
     model.run(for: .seconds(60))
     expectService(on: (0..<3).filter { $0 != missing }, model)
+  }
+
+  @Test func `nodes that stop one by one wait for the last, which may have acted alone`() {
+    var model = settled(3)
+    for node in 0..<3 {
+      model.stop([node])
+      model.run(for: .seconds(30))
+    }
+    for node in 0..<2 { model.start(node) }
+    model.run(for: .seconds(60))
+    expectService(on: [], model)
+    #expect(model.nodes[0].majority?.missing(at: model.now) == [MajorityModel.name(2)])
+    model.start(2)
+    model.run(for: .seconds(10))
+    expectService(on: [0, 1, 2], model)
+  }
+
+  @Test func `a finished restart in place does not delay a later takeover`() {
+    var model = settled(3)
+    model.restartInPlace(0, taking: .seconds(1))
+    model.run(for: .seconds(5))
+    #expect(model.nodes.map(\.hasRestartMark) == [false, false, false])
   }
 
   @Test func `a blip and a broken link move nothing, and a silent owner loses its runner after one lease`() {

@@ -30,6 +30,7 @@ package actor MajorityKeeper {
   private let run: UInt64
   private let pushPull: PushPull
   private let changes: Waiters
+  private let restartMark: RestartMark
 
   /// `nil` while a member lacks the feature.
   private(set) var majority: Majority?
@@ -54,6 +55,7 @@ package actor MajorityKeeper {
   init(_ node: ClusterContext, run: UInt64, _ pushPull: PushPull, _ records: RecordKeeper) {
     (self.node, self.run, self.pushPull, self.records) = (node, run, pushPull, records)
     changes = Waiters(on: node.loop)
+    restartMark = RestartMark(path: "\(node.configuration.snapshotPath).restart", on: node.loop)
   }
 
   /// The time since boot, including sleep. It continues through a restart in place.
@@ -106,8 +108,8 @@ package actor MajorityKeeper {
   /// Extends the lease for a restart in place, which must follow.
   /// - Returns: what the next program continues with; `nil` while the rules do not apply.
   package func prepareRestart() async -> Majority.Kept? {
-    majority?.beginRestart()
-    await askAll(atMost: .seconds(1))
+    if majority?.voters.states.count ?? 0 > 1, await restartMark.set(on: self) { majority?.beginRestart() }
+    await askAll(atMost: .seconds(2))
     return majority?.kept(at: Self.now)
   }
 
@@ -135,7 +137,8 @@ package actor MajorityKeeper {
     if !swim.members.allSatisfy({ $0.supports(.majority) }) {
       majority = nil
     } else if majority == nil {
-      majority = Majority(me: node.name, run: run, length: length, voters: voters, kept: kept, at: now)
+      majority = Majority(
+        me: node.name, run: run, length: length, voters: voters, kept: kept, wasBound: restartMark.exists, at: now)
     }
     majority?.use(voters, at: now)
     if majority?.voters == before { return publish() }
@@ -276,6 +279,7 @@ package actor MajorityKeeper {
     guard phase < .left, let voters = majority?.voters else { return publish() }
     let now = Self.now
     majority?.advance(to: now)
+    if restartMark.exists { node.tasks.start(on: self) { await $0.clearRestartMarkIfUnbound() } }
     for name in voters.states.keys where name != node.name {
       // A majority has this list of members, and would know of a return.
       if member(name)?.state == .left { majority?.learn(Absence(.silent), of: name, at: now) }
@@ -286,6 +290,10 @@ package actor MajorityKeeper {
       }
     }
     publish()
+  }
+
+  private func clearRestartMarkIfUnbound() async {
+    if majority?.isBound(at: Self.now) == false { await restartMark.clear(on: self) }
   }
 
   /// Asks the live voters, whether or not a renewal is in flight.
@@ -349,6 +357,7 @@ package actor MajorityKeeper {
   func respond(_ message: [UInt8]) async -> [UInt8] {
     switch try? MajorityMessage(wireBytes: Array(message.dropFirst())) {
     case .renew(let renewal, let isStopping, let count)?:
+      if renewal.isRestarting, await !restartMark.set(on: self) { return [] }
       reviewIfDue()
       let before = majority?.absences
       guard phase < .left, let vote = majority?.vote(on: renewal, at: Self.now) else { return [] }

@@ -77,7 +77,7 @@ extension RecordVersion: WireValue {
 
 extension VoteResponse: WireValue {
   func encode(into writer: inout WireWriter) {
-    writer.add(each: vote.run, vote.digest, vote.isGranted, vote.silent.map(\.rawValue))
+    writer.add(each: vote.run, vote.digest, vote.isGranted, vote.isRestarting, vote.silent.map(\.rawValue))
     let heard = vote.heard.sorted { $0.key < $1.key }
     writer.add(each: heard.map(\.key.rawValue), heard.map(\.value))
     writer.add(absences: vote.absences)
@@ -86,7 +86,7 @@ extension VoteResponse: WireValue {
 
   init(from reader: inout WireReader) throws(MalformedWire) {
     var vote = Vote(run: try reader.value(), digest: try reader.value())
-    (vote.isGranted, vote.silent) = (try reader.value(), try reader.names())
+    (vote.isGranted, vote.isRestarting, vote.silent) = (try reader.value(), try reader.value(), try reader.names())
     vote.heard = Dictionary(zip(try reader.names(), try reader.value([UInt64].self))) { $1 }
     vote.absences = try reader.absences()
     self.init(vote: vote, isStopping: try reader.value())

@@ -43,7 +43,7 @@ package struct Majority: Sendable {
   private var contacts: [MemberName: (time: Duration, run: UInt64, hasLease: Bool)] = [:]
   /// No silence counts from before this time, since an earlier process or holder of these votes may have cast them.
   private var silenceStart: Duration
-  /// The peers that may still count this node's vote from before its restart in place, and until when.
+  /// The peers whose leases a restart in place may have extended with an earlier process's vote, and until when.
   private var assuming: (peers: Set<MemberName>, until: Duration) = ([], .zero)
   private var refusals: [MemberName: Duration] = [:]
   /// When there was last a sign that an absent voter has returned.
@@ -52,12 +52,16 @@ package struct Majority: Sendable {
   /// - Parameters:
   ///   - length: the silence after which a node's work is taken over.
   ///   - kept: the state from before a restart in place, or the full lease with which the first voters begin.
-  package init(me: MemberName, run: UInt64, length: Duration, voters: Voters, kept: Kept? = nil, at now: Duration) {
+  ///   - wasBound: whether the previous process may have ended while `isBound`.
+  package init(
+    me: MemberName, run: UInt64, length: Duration, voters: Voters, kept: Kept? = nil, wasBound: Bool = false,
+    at now: Duration
+  ) {
     (self.me, self.run, self.length, self.voters, silenceStart) = (me, run, length, voters, now)
+    if kept != nil || wasBound { assuming = (Set(voters.states.keys).subtracting([me]), now + Self.restartTime) }
     guard let kept else { return }
     // The first renewal ends the peers' longer wait.
     (end, absences) = (min(kept.leaseEnd, now + usableTime), kept.absences)
-    assuming = (Set(voters.states.keys), now + Self.restartTime)
   }
 
   // MARK: The lease
@@ -85,6 +89,12 @@ package struct Majority: Sendable {
   /// Whether a peer is expected back from a restart in place.
   package func awaitsRestart(at now: Duration) -> Bool { restarting.values.contains { now < $0.until } }
 
+  /// Whether a restart in place has extended a lease with this node's vote. Its next process has to know that, so the
+  /// fact must be on disk before `beginRestart`, and before a vote on a restart.
+  package func isBound(at now: Duration) -> Bool {
+    isRestarting || !assuming.peers.isEmpty && now < assuming.until || contacts.values.contains { now < $0.time }
+  }
+
   /// The voters that have not granted a renewal lately, and those that hold their votes.
   package func missing(at now: Duration) -> [MemberName] {
     let silent = voters.states.keys.filter { grants[$0].map { now - $0 > Self.evidenceTime } ?? true }
@@ -102,7 +112,8 @@ package struct Majority: Sendable {
   package mutating func advance(to now: Duration) {
     // What a majority has not confirmed since may have changed.
     if !hasLease(at: now) { absences = absences.filter { $0.value.cause != .silent } }
-    for (name, restart) in restarting where now < restart.until { grants[name] = now }
+    // An assumed vote brings no state, so it can only continue a lease.
+    for (name, restart) in restarting where now < restart.until && hasLease(at: now) { grants[name] = now }
     for suspect in suspects(at: now) where isSilent(suspect, at: now) {
       confirm(suspect, at: now)
       noteConfirmation(of: suspect, by: me, sentAt: now, at: now)
@@ -153,7 +164,7 @@ package struct Majority: Sendable {
     _ vote: Vote, from voter: MemberName, to renewal: Renewal, sentAt: Duration, isSynced: Bool, at now: Duration
   ) {
     if restarting[voter]?.run != vote.run { restarting[voter] = nil }
-    if assuming.peers.remove(voter) != nil, contacts[voter].map({ $0.time < now }) ?? true {
+    if !vote.isRestarting, assuming.peers.remove(voter) != nil, contacts[voter].map({ $0.time < now }) ?? true {
       contacts[voter] = (now, vote.run, true)
     }
     noteSign(of: voter, run: vote.run, at: now)
@@ -194,6 +205,7 @@ package struct Majority: Sendable {
     noteSign(of: node, run: renewal.run, at: now)
     if restarting[node]?.run != renewal.run { restarting[node] = nil }
     var vote = Vote(run: run, digest: voters.digest)
+    vote.isRestarting = isRestarting
     guard renewal.digest == voters.digest else { return vote }
     if renewal.isRestarting, restarting[node] == nil { restarting[node] = (renewal.run, time) }
     vote.isGranted = refusals[node].map { $0 <= now } ?? true
@@ -252,8 +264,10 @@ package struct Majority: Sendable {
   package func ownState(at now: Duration) -> Voters.State? {
     switch voters.states[me] {
     case nil: voters.isEmpty ? .voting : .joining
-    // The votes show that a majority knows of it, and so counts it against any majority without it.
-    case .joining: voters.isEmpty || voters.isMajority(Set(grants.keys).union([me])) ? .voting : nil
+    // The votes show that a majority knows of it, and so counts it against any majority without it. A voter that
+    // has left meanwhile could not lend it its vote, and would still be a majority alone.
+    case .joining:
+      voters.isEmpty || voters.isMajority(Set(grants.keys).subtracting(absences.keys).union([me])) ? .voting : nil
     case .lent: voters.holder(of: me) == me ? .voting : nil
     case .voting: nil
     }

@@ -44,6 +44,8 @@ package struct Vote: Hashable, Sendable {
   package var run: UInt64
   package var digest: UInt64
   package var isGranted = false
+  /// Whether the voter is about to restart in place, with a lease that may have been extended for that.
+  package var isRestarting = false
   /// The suspects that the voter has not heard from for a whole lease. It refuses their renewals for a moment.
   package var silent: [MemberName] = []
   /// The absent nodes that it has heard from, with their runs.

@@ -76,6 +76,21 @@ def test_either_of_two_serves_while_the_other_is_stopped(sandbox):
         cluster.start(stopped)
 
 
+def test_a_restart_in_place_is_remembered_until_every_voter_knows_that_it_is_over(sandbox):
+    cluster = Cluster(sandbox, SQLITE)
+    n1, n2, n3 = cluster.nodes
+
+    def marked():
+        return [node.name for node in cluster.nodes if (node.data / "cluster.peers.restart").exists()]
+
+    cluster.stop(n3)
+    restart_in_place(n1)
+    wait_for("n2 to hear of the new process", lambda: marked() == ["n1"])
+    cluster.start(n3)
+    wait_for("n1 to hear from n3", lambda: not marked(), patience=20)
+    assert n2.is_ready()
+
+
 def test_two_of_three_serve_after_all_have_stopped_together(sandbox):
     cluster = Cluster(sandbox, SQLITE, variables=QUICK_START)
     _, n2, n3 = cluster.nodes
