@@ -1,3 +1,4 @@
+import Cluster
 import ExactText
 import Gossip
 import JobModel
@@ -19,6 +20,7 @@ public final class CatalogDirectory: Sendable {
     var removals: [RunnerName: Bool] = [:]
     var holdObserver: (@Sendable () -> Void)?
     var observer: (@Sendable (RunnerName) -> Void)?
+    weak var sharedSource: RecordKeeper?
   }
   // Needs a lock: at startup, `RecordKeeper` calls `learn` for the records on disk from outside the event loop.
   private let state = Mutex(State())
@@ -42,6 +44,14 @@ public final class CatalogDirectory: Sendable {
       if state.isHeld || lacksRelease { overrides.isPaused = true }
       return overrides
     }
+  }
+
+  /// Sets the keeper that reads the records from a shared store.
+  package func follow(_ source: RecordKeeper) { state.withLock { $0.sharedSource = source } }
+
+  /// See `RecordKeeper.refreshIfStale`.
+  package func refreshIfStale() async throws(RecordsUnwritable) {
+    try await state.withLock { $0.sharedSource }?.refreshIfStale()
   }
 
   /// What new runners get.

@@ -24,7 +24,11 @@ actor DatabaseRecords {
   private let roundEnded: Waiters
   private var poller: Task<Void, Never>?
   private var hasReportedFailure = false
+  /// When the latest successful transaction began.
+  private var readAt = ContinuousClock.now
 
+  /// How old a reading may be when the node starts work.
+  static let freshness = pollInterval * 2
   /// Peers push their changes. Polling covers imports, and nodes that share only the database.
   private static let pollInterval = Duration.seconds(1)
   /// In each round one of the competing nodes wins, so only a fault needs this many.
@@ -62,6 +66,10 @@ actor DatabaseRecords {
   }
 
   func refresh() async throws(RecordsUnwritable) { _ = try await exchange([]) }
+
+  func refreshIfStale() async throws(RecordsUnwritable) {
+    if readAt.duration(to: .now) > Self.freshness { try await refresh() }
+  }
 
   /// Returns once the database has each of these records, or one that overrides it.
   func save(_ records: [Record]) async throws(RecordsUnwritable) {
@@ -131,12 +139,13 @@ actor DatabaseRecords {
       let (writes, deletions) = (mirror.writes(for: round.proposals), expired)
       // A failed deletion is not repeated here. Every node finds the record expired after its next start.
       expired = []
+      let start = ContinuousClock.now
       do {
         let changes = try await database.exchange(writes, deleting: deletions, since: mirror.position)
         mirror.apply(changes)
         round.written = Set(round.proposals.map(\.record).filter { mirror.stored[$0.subject] == $0 })
         if !changes.records.isEmpty { await onRead(changes.records) }
-        round.result = .success(())
+        (round.result, readAt) = (.success(()), start)
       } catch {
         round.result = .failure(RecordsUnwritable(reason: "\(error)"))
       }

@@ -307,6 +307,11 @@ public actor RecordKeeper {
     for record in map.all { await database.note(record) }
   }
 
+  var usesDatabase: Bool { database != nil }
+
+  /// Reads the database's changes unless that was done lately, since a node that was cut off may have missed a pause.
+  package func refreshIfStale() async throws(RecordsUnwritable) { try await database?.refreshIfStale() }
+
   /// Merges the database's records with those of the disk and the peers, from now on. Does nothing without a database.
   package func confirmDatabase() async {
     guard withoutDatabase.take() != nil else { return }

@@ -83,6 +83,7 @@ struct NodeRecords {
     do throws(RecordsUnwritable) { try await keeper.use(database, except: excluded) } catch {
       throw .failed("cannot read the keys, schedules and runner settings from the database: \(error.reason)")
     }
+    catalog.follow(keeper)
     try Self.requireUnderstood(await keeper.records)
   }
 

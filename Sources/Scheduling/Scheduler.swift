@@ -216,6 +216,8 @@ public actor Scheduler {
       // Announce the firing, unless that was done already. A firing without a job needs no announcement, because a
       // crash cannot leave its job missing.
       if !isAnnounced {
+        try await records.refreshIfStale()
+        guard directory[schedule.name]?.schedule == schedule else { return nil }
         let firing = Firing(time: time, isDone: !makesJob, formerJobTime: formerTime)
         guard try await publish(.begin(firing, after: before), schedule.name) else { return nil }
         // Only now is it certain that no other node has run it.

@@ -35,15 +35,19 @@ extension MajorityKeeper {
   /// Returns once a majority has these records.
   func replicate(_ records: [Record]) async throws(NoMajority) { try await askMajority(.store(records)) }
 
-  /// Returns once a voter has this node's record of a subject, or can no longer act without it. After a whole lease, it
-  /// has either lost that, or met a majority, which has the record.
-  package func deliver(_ subject: Record.Subject, to voter: MemberName) async {
-    guard voter != node.name, status.leaseholders.contains(voter), let record = await records.map[subject] else {
-      return
-    }
-    await withTaskGroup { group in
-      group.addTask { _ = await self.insist(on: MajorityMessage.store([record]).wireBytes, at: voter) }
-      group.addTask { _ = await self.awaitAbsence(of: voter, evenWithoutLease: true) }
+  /// Returns once a peer has this node's record of a subject, or can no longer act without it. After a whole lease, a
+  /// voter has either lost that, or met a majority, which has the record. A shared store is read again much sooner.
+  package func deliver(_ subject: Record.Subject, to peer: MemberName) async {
+    let isShared = await records.usesDatabase
+    guard peer != node.name, isShared || status.leaseholders.contains(peer), let record = await records.map[subject]
+    else { return }
+    await withTaskGroup { [loop = node.loop] group in
+      group.addTask { _ = await self.insist(on: MajorityMessage.store([record]).wireBytes, at: peer) }
+      if isShared {
+        group.addTask { try? await loop.sleep(for: DatabaseRecords.freshness) }
+      } else {
+        group.addTask { _ = await self.awaitAbsence(of: peer, evenWithoutLease: true) }
+      }
       await group.next()
       group.cancelAll()
     }

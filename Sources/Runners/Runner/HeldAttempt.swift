@@ -53,6 +53,8 @@ package enum NotExecuted: Error {
   case gone
   /// The store or the machine cannot start it now. It keeps its position, and its queue is on hold (`StartGate`).
   case waits(StartHolds.Cause, reason: String, pause: Duration? = nil)
+  /// Its runner was paused while its start was being written.
+  case paused
   /// The store has it as running: an earlier instance of this runner started it and is about to finish or requeue it.
   case runsElsewhere
 }

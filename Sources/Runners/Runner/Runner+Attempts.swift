@@ -26,17 +26,34 @@ extension Runner {
     do throws(NotExecuted) {
       let record = try await recorder.start(ticket.id, by: lease, details)
       await queue.waitUntilCounted(ticket.id)
+      if let obstacle = await obstacleAfterStart() {
+        await putBack(ticket.id, obstacle)
+        await withdraw(ticket)
+        return nil
+      }
       running[ticket.id]?.phase = .running(record)
       // A transfer of this runner's backlog may be waiting for this start to be stored.
       observer?()
       return record.job.rules.always ? await dependencies.runOutcomes.informing(record) : record
     } catch {
       running[ticket.id]?.phase = .notExecuted(error)
-      // The queue must hear of the refusal immediately. Only a shutdown waits for the workspace to be removed.
-      if case .local(_, let task)? = running[ticket.id]?.site { tasks.start { await task.value } }
-      await conclude(ticket)
+      await withdraw(ticket)
       return nil
     }
+  }
+
+  /// Writing a start can take as long as an outage, during which the runner may have been paused.
+  private func obstacleAfterStart() async -> NotExecuted? {
+    do throws(RecordsUnwritable) { try await catalog.refreshIfStale() } catch {
+      return .waits(.store, reason: error.reason)
+    }
+    return catalog[name].isPaused ? .paused : nil
+  }
+
+  private func withdraw(_ ticket: Backlog.Ticket) async {
+    // The queue must hear of the refusal immediately. Only a shutdown waits for the workspace to be removed.
+    if case .local(_, let task)? = running[ticket.id]?.site { tasks.start { await task.value } }
+    await conclude(ticket)
   }
 
   /// Finishes, retries or requeues a job. Its history names whoever stopped it.
@@ -134,6 +151,9 @@ extension Runner {
       switch reason {
       case .gone: await queue.drop(id)
       case .runsElsewhere: await queue.occupy(id, of: ticket.runner)
+      case .paused:
+        repeatStop(attempt.stop, of: id)
+        await queue.putBack(ticket)
       case .waits(let cause, let reason, let pause):
         repeatStop(attempt.stop, of: id)
         await queue.putBack(ticket)

@@ -145,7 +145,7 @@ extension Runner {
   }
 
   /// Undoes a job's start: it returns to the backlog and the attempt does not count.
-  private func putBack(_ id: JobID, _ cause: NotExecuted) async {
+  func putBack(_ id: JobID, _ cause: NotExecuted) async {
     running[id]?.phase = .notExecuted(.gone)
     while !isSuperseded(id) {
       do throws(JobStoreError) { _ = try await store.transition(id, .putBack(at: .now)) } catch {

@@ -62,7 +62,7 @@ extension SupervisorAPI {
     }
   }
 
-  /// With SQLite, an owner that is cut off starts jobs until its lease ends, so a pause has to outwait that.
+  /// An owner that is cut off starts jobs for a while, so a pause has to outwait that.
   func informOwner(of runner: RunnerName, about kind: RecordKind, _ name: String) async {
     guard let owner = registry.view.claim(of: runner)?.owner else { return }
     await registry.view.cluster?.majorityKeeper?.deliver(Record.Subject(kind: kind, name: ExactText(name)), to: owner)

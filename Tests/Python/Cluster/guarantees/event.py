@@ -31,8 +31,6 @@ class Event:
     is_timed = False
     # Whether a node's processes may continue while it hears nothing of the cluster's changes.
     isolates_node = False
-    # When it let its target reach the database again, if it had cut off only that node.
-    reconnected = None
     # Whether it calls `outage_began`, which ends a job.
     ends_job = False
     # Whether the manual describes the state before its recovery.

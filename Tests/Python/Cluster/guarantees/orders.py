@@ -285,18 +285,8 @@ class PauseRunner(RunnerOrder):
 
     def verify(self):
         assert self.scene.call("runner.get", name=self.runner)["paused"], "the pause was forgotten"
-        starts = [self.starts[0], self.starts[1] + self.had_chosen_next_job()]
-        assert self.count_starts() == starts, "a paused runner has started a job"
+        assert self.count_starts() == self.starts, "a paused runner has started a job"
         self.scene.call("runner.resume", name=self.runner)
-
-    def had_chosen_next_job(self):
-        """Whether the owner was cut off from the database, and started the queued job just after it had reconnected."""
-        other, starts = self.other, self.scene.work.starts(self.queued)[self.starts[1] :]
-        if not (other and other.reconnected and starts):
-            return False
-        return (
-            starts[0].node == other.target.name and 0 < starts[0].time - other.reconnected < self.scene.history.margin
-        )
 
 
 class StopJob(RunnerOrder):

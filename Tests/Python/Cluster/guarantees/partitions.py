@@ -26,8 +26,6 @@ class Cut(SilentHost):
         self.repair = scene.inject(scene.network.cut(self.target, peers, ports, self.verdicts))
 
     def resume(self):
-        if self.scene.is_shared and self.cuts_database:
-            self.reconnected = time.time()
         self.repair()
         self.scene.note(f"{self.target.name} is back")
 
