@@ -61,11 +61,12 @@ package struct Deployment: Hashable, Sendable {
 
   /// Returns the release for an attempt that starts now; `nil` for a migration whose deployment is over.
   package func release(for job: Job) -> Release? {
-    guard job.callerID.isExactly(Self.migrationCaller), job.id.rawValue.utf8.starts(with: Self.migrationPrefix.utf8)
-    else {
-      return current
-    }
+    guard Self.isMigration(job) else { return current }
     return job.id == next?.migration ? next?.release : nil
+  }
+
+  package static func isMigration(_ job: Job) -> Bool {
+    job.callerID.isExactly(migrationCaller) && job.id.rawValue.utf8.starts(with: migrationPrefix.utf8)
   }
 
   package func candidate(_ token: String) throws(JSONRPCError) -> Candidate {

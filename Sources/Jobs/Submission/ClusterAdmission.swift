@@ -103,7 +103,7 @@ package final class ClusterAdmission: NodeComponent {
   /// A deployment does not wait for a node that has stopped during its migration. On a silent one, that may still run.
   private func mayRestart(_ job: Job, lostWith holder: NodeName) -> Bool {
     let ownership = view.ownership
-    return job.callerID.isExactly(Deployment.migrationCaller) && ownership.isStopped(holder.member)
+    return Deployment.isMigration(job) && ownership.isStopped(holder.member)
       && !ownership.silent.contains(holder.member)
   }
 }
