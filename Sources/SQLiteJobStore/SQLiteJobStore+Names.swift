@@ -37,16 +37,6 @@ extension SQLiteJobStore: JobNameStore {
     ).map { JobID(trusted: $0) }
   }
 
-  package func ids(before cursor: Int64, limit: Int) async throws(JobStoreError) -> (ids: [JobID], next: Int64?) {
-    try await connections.reading { database in
-      let sql = "SELECT id, seq FROM jobs WHERE seq < ? ORDER BY seq DESC LIMIT ?"
-      let rows = try database.fetch(sql, [.integer(cursor), .integer(Int64(limit))]) {
-        (id: JobID(trusted: $0.text(0)!), seq: $0.int(1)!)
-      }
-      return (rows.map(\.id), rows.count == limit ? rows.last?.seq : nil)
-    }
-  }
-
   package func names(before cursor: Int64, limit: Int) async throws(JobStoreError) -> (
     names: [ExclusiveName], next: Int64?
   ) {

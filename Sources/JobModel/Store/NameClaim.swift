@@ -75,11 +75,8 @@ package protocol JobNameStore: EmbeddedJobStore {
   /// - Returns: the obstacles, by the index of their claim.
   func obstacles(to claims: [NameClaim]) async throws(JobStoreError) -> [Int: NameObstacle]
 
-  /// Lists a page of all ids, the most recently stored first.
+  /// Lists a page of all ids and unique keys, those of the most recently stored jobs first.
   /// - Parameter cursor: the `next` of the previous page; `Int64.max` for the first.
-  func ids(before cursor: Int64, limit: Int) async throws(JobStoreError) -> (ids: [JobID], next: Int64?)
-
-  /// Like `ids`, with the jobs' unique keys.
   func names(before cursor: Int64, limit: Int) async throws(JobStoreError) -> (names: [ExclusiveName], next: Int64?)
 
   /// Lists the unique keys of the unfinished jobs.

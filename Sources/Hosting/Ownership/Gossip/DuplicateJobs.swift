@@ -54,8 +54,8 @@ package actor DuplicateJobs: NodeActor {
       let start = ContinuousClock.now
       var rest = Duration.milliseconds(500)
       do {
-        let page = try await store.ids(before: cursor ?? .max, limit: Self.pageSize)
-        try await lookUp(page.ids, at: peer)
+        let page = try await store.names(before: cursor ?? .max, limit: Self.pageSize)
+        try await lookUp(page.names.compactMap { if case .id(let id) = $0 { id } else { nil } }, at: peer)
         (cursor, rest) = (page.next, min(rest, start.duration(to: .now) * Self.restFactor))
       } catch {
         // The peer link may not be up yet.
