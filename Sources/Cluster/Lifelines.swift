@@ -2,7 +2,7 @@ import EventLoop
 import Gossip
 import TLS
 
-/// Keeps an authenticated connection without traffic to each peer, whose clean end proves that a process has exited.
+/// Keeps an authenticated connection, normally without traffic, to each peer, whose clean end proves that a process has exited.
 ///
 /// The kernel closes a dead process's idle socket cleanly, while a living process and a rejecting firewall only reset
 /// it. A peer link cannot serve: a crash with unread data resets it too.
@@ -11,11 +11,12 @@ actor Lifelines {
 
   private let node: ClusterContext
   private let onExit: @Sendable (Hello) -> Void
-  private var lines: [ObjectIdentifier: (stream: TLSStream, peer: Hello)] = [:]
+  private var lines: [ObjectIdentifier: (stream: TLSStream, peer: Hello, held: HeldResults)] = [:]
   /// The processes whose lifelines have ended cleanly, until their addresses are used again.
-  private var ended: [MemberAddress: Hello] = [:]
+  private var ended: [MemberAddress: (peer: Hello, held: Set<UInt64>)] = [:]
   private var dialling: Set<MemberName> = []
   private var provesExit = true
+  private var held = HeldResults()
 
   /// - Parameter onExit: called on the loop when a process has certainly exited.
   init(_ node: ClusterContext, onExit: @escaping @Sendable (Hello) -> Void) {
@@ -24,10 +25,17 @@ actor Lifelines {
 
   /// Whether the process at an address has certainly exited.
   func hasExited(at address: MemberAddress) async -> Bool {
-    guard let process = ended[address], await PortProbe.isRefused(at: address.rawValue, on: node.loop) else {
+    guard let process = ended[address]?.peer, await PortProbe.isRefused(at: address.rawValue, on: node.loop) else {
       return false
     }
-    return ended[address] == process
+    return ended[address]?.peer == process
+  }
+
+  func heldResults(at address: MemberAddress) -> Set<UInt64> { ended[address]?.held ?? [] }
+
+  func setHeldResults(_ leases: Set<UInt64>) {
+    let bytes = held.change(to: leases)
+    if !bytes.isEmpty { for line in lines.values { line.stream.write(bytes) } }
   }
 
   /// Drops the proof about an address, at which another process may listen by now.
@@ -63,12 +71,13 @@ actor Lifelines {
   func add(_ stream: TLSStream, to peer: Hello) {
     guard !node.isClosed else { return stream.reset() }
     ended[peer.profile.address] = nil
-    lines[ObjectIdentifier(stream)] = (stream, peer)
+    lines[ObjectIdentifier(stream)] = (stream, peer, HeldResults())
+    if !held.leases.isEmpty { stream.write(HeldResults.encode(held.leases)) }
     if !provesExit { stream.setResetsOnClose(true) }
     stream.startReading { event in
       self.assumeIsolated { me in
         switch event {
-        case .bytes: break
+        case .bytes(let bytes): me.lines[ObjectIdentifier(stream)]?.held.receive(bytes)
         case .end: me.remove(stream, isClean: true)
         case .failed:
           if case .truncated? = stream.failure {
@@ -82,7 +91,7 @@ actor Lifelines {
   }
 
   private func remove(_ stream: TLSStream, isClean: Bool) {
-    guard let peer = lines.removeValue(forKey: ObjectIdentifier(stream))?.peer else { return }
+    guard let (_, peer, held) = lines.removeValue(forKey: ObjectIdentifier(stream)) else { return }
     stream.reset()
     let address = peer.profile.address
     // The end may be read after the next process has connected.
@@ -90,7 +99,7 @@ actor Lifelines {
       $0.peer.profile.address == address && $0.peer.profile.startedAt > peer.profile.startedAt
     }
     if isClean, !isReplaced {
-      ended[address] = peer
+      ended[address] = (peer, held.leases)
       node.tasks.start(on: self) { await $0.confirmExit(of: peer) }
     }
     connect(peer.name)
@@ -99,7 +108,7 @@ actor Lifelines {
   /// The kernel may close the listener a moment after the lifeline.
   private func confirmExit(of peer: Hello) async {
     var pause = RetryDelay(from: .milliseconds(10), upTo: .milliseconds(500))
-    for _ in 0..<10 where ended[peer.profile.address] == peer {
+    for _ in 0..<10 where ended[peer.profile.address]?.peer == peer {
       if await hasExited(at: peer.profile.address) { return onExit(peer) }
       guard (try? await node.loop.sleep(for: pause.next())) != nil else { return }
     }
@@ -119,6 +128,16 @@ extension ClusterNode {
   package func hasExited(_ member: Member, at address: String) async -> Bool {
     guard member.supports(.lifelines) else { return await PortProbe.isRefused(at: address, on: loop) }
     return await lifelines?.hasExited(at: MemberAddress(address)) ?? false
+  }
+
+  /// The numbers of the job leases whose results a process had on its disk when it exited.
+  package func heldResults(at address: String) async -> Set<UInt64> {
+    await lifelines?.heldResults(at: MemberAddress(address)) ?? []
+  }
+
+  /// Tells peers which job leases to spare if this process exits. Call it on the loop.
+  package nonisolated func setHeldResults(_ leases: Set<UInt64>) {
+    assumeIsolated { $0.lifelines?.assumeIsolated { $0.setHeldResults(leases) } }
   }
 
   /// While it is off, peers take this process's exit for silence, and wait for its leases. Call it on the loop.

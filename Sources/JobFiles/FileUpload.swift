@@ -1,17 +1,19 @@
 import EventLoop
 
+/// Reads all chunks of some files.
+package typealias ChunkOffer = @Sendable () async throws -> [[UInt8]]
+
 /// Where files are uploaded to. All calls may be repeated.
 package protocol UploadTarget: Sendable {
   /// Stores a list of files, unless some of their chunks are missing.
   func commit(_ tree: FileTree) async throws -> FileCommit
   /// Like `commit`, for files that are small enough to be stored in the same step, if the target can do that.
-  /// - Parameter chunks: reads all their chunks.
-  func commit(_ tree: FileTree, offering chunks: () async throws -> [[UInt8]]) async throws -> FileCommit
+  func commit(_ tree: FileTree, offering chunks: @escaping ChunkOffer) async throws -> FileCommit
   func put(_ chunks: [[UInt8]]) async throws
 }
 
 extension UploadTarget {
-  package func commit(_ tree: FileTree, offering chunks: () async throws -> [[UInt8]]) async throws -> FileCommit {
+  package func commit(_ tree: FileTree, offering chunks: @escaping ChunkOffer) async throws -> FileCommit {
     try await commit(tree)
   }
 }
@@ -51,7 +53,7 @@ extension FileScan {
     let entries = named.files
     let tree = await SideThreads.files.run { self.tree(of: entries) }
     let isSmall = entries.count <= Self.offered.files && entries.totalBytes <= Self.offered.bytes
-    func allChunks() async throws -> [[UInt8]] {
+    @Sendable func allChunks() async throws -> [[UInt8]] {
       try await SideThreads.files.run { try entries.places.map { try read($0) } }
     }
     for _ in 0..<Self.maximumRounds {

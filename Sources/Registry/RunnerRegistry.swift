@@ -168,8 +168,11 @@ public actor RunnerRegistry {
     await leases.openSpool(at: "\(dataDirectory)/spool")
     await peerNames?.use(directory: "\(dataDirectory)/names")
     context.execution.outbox = ownResults
-    // Peers would end the lease of a node that has crashed, and run the jobs again. Voters need the proof of a crash.
-    if store.asShared != nil { await leases.spool.observe { [view] in view.cluster?.setProvesExit(!$0) } }
+    // After a crash, peers would run these jobs again. A shared store's node lease has to last too, while voters need
+    // the proof of a crash.
+    await leases.spool.observe { [view, isShared = store.asShared != nil] in
+      if isShared { view.cluster?.setProvesExit($0.isEmpty) } else { view.cluster?.setHeldResults($0) }
+    }
   }
 
   /// What a worker service's fetch tells the owner about its node; `nil` if no other node could take over.

@@ -48,8 +48,8 @@ package final class NodeExecution: Sendable {
     settings.maxOutputBytes > OutputPiece.inlineBytes ? settings.maxResultBytes : nil
   }
 
-  /// How long a job may take to end and to be reported, once it is told to stop.
-  package var stoppingTime: Duration { settings.killGrace + .seconds(1) }
+  /// How long a job may take to end and to be reported, once it is told to stop. That includes spooling its artifacts.
+  package var stoppingTime: Duration { max(settings.killGrace + .seconds(1), .seconds(3)) }
 
   package func pauseClusterWork(after obstacle: AttemptReport.Obstacle, of job: JobID) {
     guard !slots.refusesClusterWork else { return }

@@ -98,9 +98,9 @@ package final class Attempt: @unchecked Sendable {
   /// Like `stop`, for a shutdown. A job that has exited keeps its result, and still delivers its files.
   package func interrupt(_ reason: String) {
     switch state {
-    case .running(let process) where process.assumeIsolated({ $0.hasSucceeded }): break
+    case .preparing, .cancelled: stop(reason)
+    case .running(let process): process.assumeIsolated { if !$0.hasSucceeded { $0.stop(reason) } }
     case .exited: break
-    case .preparing, .cancelled, .running: stop(reason)
     }
   }
 

@@ -156,7 +156,7 @@ extension WorkspaceFiles: UploadTarget {
   func commit(_ tree: FileTree) async throws -> FileCommit {
     try await insisting(isUpload: true) { try await service.commit(tree) }
   }
-  func commit(_ tree: FileTree, offering chunks: () async throws -> [[UInt8]]) async throws -> FileCommit {
+  func commit(_ tree: FileTree, offering chunks: @escaping ChunkOffer) async throws -> FileCommit {
     try await insisting(isUpload: true) { try await service.commit(tree, offering: chunks) }
   }
   func put(_ chunks: [[UInt8]]) async throws { try await insisting(isUpload: true) { try await service.put(chunks) } }

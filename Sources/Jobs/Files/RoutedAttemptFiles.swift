@@ -191,7 +191,7 @@ package final class RoutedAttemptFiles: AttemptFiles {
     return .stored(id: set.id)
   }
 
-  package func commit(_ tree: FileTree, offering chunks: () async throws -> [[UInt8]]) async throws -> FileCommit {
+  package func commit(_ tree: FileTree, offering chunks: @escaping ChunkOffer) async throws -> FileCommit {
     guard isStoreShared else { return try await commit(tree) }
     let own = try await running()
     let set = try await artifacts(tree, of: own)

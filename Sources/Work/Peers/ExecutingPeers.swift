@@ -82,7 +82,7 @@ package actor ExecutingPeers {
       absentee = member.isPresent ? nil : member
       if !member.isPresent {
         if await view.cluster?.hasExited(member, at: peer.address) == true {
-          await expireLeases(of: peer)
+          await expireLeases(of: peer, except: view.cluster?.heldResults(at: peer.address) ?? [])
         } else if nextLookup <= .now {
           await expireLeasesIfFenced(of: peer)
           nextLookup = .now + .seconds(1)
@@ -146,8 +146,10 @@ package actor ExecutingPeers {
     }
   }
 
-  private func expireLeases(of peer: NodeRun, except spared: Set<UInt64> = []) async {
-    guard (try? await loop.sleep(for: PortProbe.guardTime)) != nil else { return }
+  private func expireLeases(of peer: NodeRun, except spared: Set<UInt64>) async {
+    guard leases[peer]?.contains(where: { !spared.contains($0.lease.number) }) == true,
+      (try? await loop.sleep(for: PortProbe.guardTime)) != nil
+    else { return }
     logger.notice(
       "a node's process has exited; the leases of its jobs were ended", metadata: ["node": "\(peer.node)"])
     for work in leases[peer] ?? [] where !spared.contains(work.lease.number) { await work.end(.expired) }

@@ -109,7 +109,7 @@ package struct OwnResults: NodeComponent, ResultOutbox, UnrecordedResults, Lease
     func put(_ chunks: [[UInt8]]) async throws { try await target().put(chunks) }
     func commit(_ tree: FileTree) async throws -> FileCommit { try await target().commit(tree) }
 
-    func commit(_ tree: FileTree, offering chunks: () async throws -> [[UInt8]]) async throws -> FileCommit {
+    func commit(_ tree: FileTree, offering chunks: @escaping ChunkOffer) async throws -> FileCommit {
       try await target().commit(tree, offering: chunks)
     }
   }

@@ -30,7 +30,7 @@ package actor ResultSpool {
   private nonisolated let logger: Logger
   /// `nil` until `open` has succeeded.
   private var directory: SpoolDirectory?
-  private var observer: (@Sendable (Bool) -> Void)?
+  private var observer: (@Sendable (Set<UInt64>) -> Void)?
   private var openFailure: UVError?
   private var leases: [WorkLease: SpooledLease] = [:]
   private var used = (chunks: 0, others: 0)
@@ -45,8 +45,8 @@ package actor ResultSpool {
   /// Workers retry a refused call, and the log may be on the disk that is full.
   private var refusalLogThrottle = LogThrottle(interval: .seconds(60))
 
-  /// A report that is not acknowledged for this long is copied to the spool.
-  private static let reportPatience = Duration.seconds(1)
+  /// A report or an upload that is not acknowledged for this long is copied to the spool.
+  private static let patience = Duration.seconds(1)
   /// A stopping node no longer waits for a result whose delivery has failed for this long.
   private static var shutdownPatience: Duration { .seconds(TestDelays.capped(30)) }
   /// How long the end of a dead worker's lease is retried from memory, if the spool has no room for it.
@@ -74,7 +74,7 @@ package actor ResultSpool {
   /// Begins to deliver what an earlier run has left.
   func start(for recipient: any LeaseRecipient) {
     for lease in leases.keys { startDelivery(of: lease, to: recipient) }
-    observer?(resultCount > 0)
+    announceResults()
   }
 
   /// Delivers one lease of an earlier run, and waits for that.
@@ -83,8 +83,10 @@ package actor ResultSpool {
     await changes.waitUnlessCancelled(while: { leases[lease] != nil }, atMost: time)
   }
 
-  /// - Parameter observer: called on the loop with whether this node has results that no other has.
-  package func observe(_ observer: @escaping @Sendable (Bool) -> Void) { self.observer = observer }
+  /// - Parameter observer: called on the loop with the numbers of the leases whose results only this node has.
+  package func observe(_ observer: @escaping @Sendable (Set<UInt64>) -> Void) { self.observer = observer }
+
+  private func announceResults() { observer?(Set(leases.filter(\.value.hasResult).map(\.key.number))) }
 
   // MARK: Calls about a lease
 
@@ -100,7 +102,7 @@ package actor ResultSpool {
   }
 
   func put(_ chunks: [[UInt8]], of lease: WorkLease, at holder: any LeaseRecipient) async throws {
-    try await passUpload(.chunks, of: lease) {
+    try await passUpload(.chunks, of: lease, at: holder) {
       try await holder.artifacts(of: lease).put(chunks)
     } toSpool: {
       await store(.chunks(chunks), of: lease, for: holder) ? () : nil
@@ -110,9 +112,12 @@ package actor ResultSpool {
     leases[lease]?.chunkNames.formUnion(names)
   }
 
-  func commit(_ tree: FileTree, of lease: WorkLease, at holder: any LeaseRecipient) async throws -> FileCommit {
-    try await passUpload(.artifacts, of: lease) {
-      try await holder.artifacts(of: lease).commit(tree)
+  func commit(_ tree: FileTree, offering chunks: ChunkOffer? = nil, of lease: WorkLease, at holder: any LeaseRecipient)
+    async throws -> FileCommit
+  {
+    try await passUpload(.artifacts, of: lease, at: holder) {
+      guard let chunks else { return try await holder.artifacts(of: lease).commit(tree) }
+      return try await holder.artifacts(of: lease).commit(tree, offering: chunks)
     } toSpool: {
       let known = leases[lease]?.chunkNames ?? []
       let (set, missing) = await SideThreads.files.run {
@@ -137,7 +142,7 @@ package actor ResultSpool {
     defer { endReport(of: lease) }
     var copying: Task<Void, Never>?
     return try await pass(SpoolEntry.end(report).kind, of: lease) { () async throws(SupervisorError) in
-      let copy = DelayedTask(after: Self.reportPatience, on: loop) {
+      let copy = DelayedTask(after: Self.patience, on: loop) {
         _ = await self.store(split(report), of: lease, for: holder)
       }
       defer { copying = copy.cancel() }
@@ -209,14 +214,32 @@ package actor ResultSpool {
     }
   }
 
-  /// Like `pass`, for calls that may also throw a `FileError`.
+  /// Like `pass`, for calls that may also throw a `FileError`. The report waits for them, so a slow one is given up if
+  /// the spool can take it.
   private func passUpload<Value: Sendable>(
-    _ kind: SpoolEntry.Kind, of lease: WorkLease, toHolder: () async throws -> Value, toSpool: () async -> Value?
+    _ kind: SpoolEntry.Kind, of lease: WorkLease, at holder: any LeaseRecipient,
+    toHolder: @escaping @Sendable () async throws -> Value, toSpool: () async -> Value?
   ) async throws -> Value {
-    try await pass(kind, of: lease) { () async throws(SupervisorError) -> Result<Value, any Error> in
-      do { return .success(try await toHolder()) } catch let error as SupervisorError { throw error } catch {
-        return .failure(error)
+    let mayDivert = directory != nil && leases[lease]?.route(for: kind) ?? .holderFirst == .holderFirst
+    return try await pass(kind, of: lease) { () async throws(SupervisorError) -> Result<Value, any Error> in
+      let isAnswered = Promise<Bool>(on: loop)
+      let call = Task(executorPreference: loop) {
+        defer { isAnswered.resolve(true) }
+        return try await toHolder()
       }
+      defer { call.cancel() }
+      if mayDivert, await isAnswered.valueUnlessCancelled(atMost: Self.patience) == nil, !Task.isCancelled {
+        leases[lease, default: SpooledLease()].divertsUploads = true
+        startDelivery(of: lease, to: holder)
+        if let value = await toSpool() { return .success(value) }
+      }
+      let result = await withTaskCancellationHandler {
+        await call.result
+      } onCancel: {
+        call.cancel()
+      }
+      if case .failure(let error as SupervisorError) = result { throw error }
+      return result
     } toSpool: {
       await toSpool().map { .success($0) }
     }.get()
@@ -250,7 +273,7 @@ package actor ResultSpool {
     }
     leases[lease, default: SpooledLease()].add(file)
     startDelivery(of: lease, to: holder)
-    if file.kind == .result { observer?(true) }
+    if file.kind == .result { announceResults() }
     return true
   }
 
@@ -272,7 +295,7 @@ package actor ResultSpool {
     for file in files { count(file, times: -1) }
     leases[lease]?.remove(Set(files))
     if leases[lease]?.isEmpty == true { leases[lease] = nil }
-    if state.hasResult, !leases.values.contains(where: \.hasResult) { observer?(false) }
+    if state.hasResult, !leases.values.contains(where: \.hasResult) { announceResults() }
   }
 
   private func count(_ file: SpoolFile, times: Int) {
@@ -333,8 +356,6 @@ package actor ResultSpool {
 
   /// The number of results that only this node has.
   package var resultCount: Int { leases.values.count(where: \.hasResult) }
-
-  func has(_ lease: WorkLease) -> Bool { leases[lease] != nil }
 
   var leaseNumbers: [UInt64] { leases.keys.map(\.number) }
 

@@ -9,13 +9,8 @@ struct SpooledUploads: UploadTarget {
   func put(_ chunks: [[UInt8]]) async throws { try await spool.put(chunks, of: lease, at: holder) }
   func commit(_ tree: FileTree) async throws -> FileCommit { try await spool.commit(tree, of: lease, at: holder) }
 
-  func commit(_ tree: FileTree, offering chunks: () async throws -> [[UInt8]]) async throws -> FileCommit {
-    guard await !spool.has(lease) else { return try await commit(tree) }
-    do { return try await holder.artifacts(of: lease).commit(tree, offering: chunks) } catch let error
-      as SupervisorError where error.awaitsRecipient
-    {
-      return try await commit(tree)
-    }
+  func commit(_ tree: FileTree, offering chunks: @escaping ChunkOffer) async throws -> FileCommit {
+    try await spool.commit(tree, offering: chunks, of: lease, at: holder)
   }
 }
 
@@ -49,7 +44,7 @@ package struct SpooledFiles: AttemptFiles {
   package func put(_ chunks: [[UInt8]]) async throws { try await uploads().put(chunks) }
   package func commit(_ tree: FileTree) async throws -> FileCommit { try await uploads().commit(tree) }
 
-  package func commit(_ tree: FileTree, offering chunks: () async throws -> [[UInt8]]) async throws -> FileCommit {
+  package func commit(_ tree: FileTree, offering chunks: @escaping ChunkOffer) async throws -> FileCommit {
     try await uploads().commit(tree, offering: chunks)
   }
 }

@@ -31,6 +31,8 @@ struct SpooledLease: Sendable {
   private(set) var retained: [SpoolFile] = []
   /// The chunks that the worker need not send again. A restart forgets them.
   var chunkNames: Set<String> = []
+  /// Set once the holder was too slow to respond to an upload.
+  var divertsUploads = false
   /// Why the holder has refused artifacts that the worker believes to be stored.
   private(set) var refusal: String?
   private(set) var nextNumber = 0
@@ -47,7 +49,8 @@ struct SpooledLease: Sendable {
     case .artifacts where queue.contains { $0.kind == .artifacts }: return .spoolOnly
     // An upload that alternated between the two places would find chunks missing in both.
     case .chunks, .artifacts:
-      return retained.isEmpty && !queue.contains { $0.kind == .artifacts } ? .holderFirst : .spoolFirst
+      return divertsUploads || !retained.isEmpty || queue.contains { $0.kind == .artifacts }
+        ? .spoolFirst : .holderFirst
     }
   }
 

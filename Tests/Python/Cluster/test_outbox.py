@@ -5,8 +5,20 @@ import sqlite3
 import time
 
 import pytest
-from database import outage
-from harness import ENDLESS_LEASE, JOIN_TIMEOUT, SHORTEST_DELAYS, Cluster, is_locked, settled, sql, submit, with_lease
+from database import outage, stall
+from harness import (
+    ENDLESS_LEASE,
+    JOIN_TIMEOUT,
+    SHORTEST_DELAYS,
+    Cluster,
+    is_locked,
+    members,
+    paused,
+    settled,
+    sql,
+    submit,
+    with_lease,
+)
 from live_nodes import BINARY, job, wait_for
 from service_probes import wait_for_state
 from test_majority import restart_in_place, stop_together
@@ -80,8 +92,8 @@ def spooled(node, pattern="*"):
 
 def start(sandbox, store, size):
     """n1 owns the runners `own` and `peer`. n2 executes the jobs of `peer`."""
-    # An upload of artifacts takes some seconds to fail, and a stopping node has to outlast that.
-    config = {"jobs": {"slots": 8, "max_output_bytes": 8 << 20, "drain_seconds": 5}}
+    # Without a drain, a stopping node does not wait for results that it cannot deliver.
+    config = {"jobs": {"slots": 8, "max_output_bytes": 8 << 20, "drain_seconds": 0}}
     cluster = Cluster(sandbox, store, 0, config, SHORTEST_DELAYS | {JOIN_TIMEOUT: "1"})
     cluster.start(*[cluster.add(config={"cluster": {"labels": ["peer"] if n == 1 else []}}) for n in range(size)])
     cluster.runner("own", cluster.nodes[0], concurrency=8)
@@ -109,6 +121,23 @@ def test_a_peer_that_restarts_keeps_a_result_for_an_owner_that_is_down(sandbox, 
     cluster.start(owner)
     finished.assert_completed(owner)
     wait_for("an empty spool", lambda: not spooled(peer))
+
+
+@pytest.mark.timing
+def test_artifacts_outlast_a_crash_of_a_peer_whose_upload_hangs(sandbox, store, gates):
+    cluster = start(sandbox, with_lease(store, ENDLESS_LEASE), 3)
+    owner, peer, _ = cluster.nodes
+    finished = Job(owner, gates, "finished", "peer")
+    finished.wait_at_gate(owner)
+    with paused(owner.process) if "sqlite" in store else stall(store):
+        finish([finished])
+        wait_for("the result", lambda: spooled(peer, "*.result"), patience=2 * SPOOLING_TIME)
+        cluster.kill(peer)
+    wait_for("the owner to notice", lambda: members(owner)[peer.name] == "failed")
+    # The owner would end the peer's leases within this time.
+    time.sleep(SPOOLING_TIME)
+    cluster.start(peer)
+    finished.assert_completed(owner)
 
 
 @pytest.mark.parametrize("restart", ["sigterm", "kill"])

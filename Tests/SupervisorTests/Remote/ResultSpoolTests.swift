@@ -20,6 +20,7 @@ private actor Holder: LeaseRecipient {
 
   private var condition = Condition.up
   private var refusesArtifacts = false
+  private var uploadTime = Duration.zero
   private var chunks: Set<String> = []
   private(set) var attempts: [WorkLease: Attempt] = [:]
   private(set) var renewals = 0
@@ -28,6 +29,7 @@ private actor Holder: LeaseRecipient {
   private(set) var stderr = ""
 
   func become(_ condition: Condition) { self.condition = condition }
+  func stallUploads(for time: Duration) { uploadTime = time }
   func refuseArtifacts() { refusesArtifacts = true }
 
   private func call(_ lease: WorkLease, writes: Bool = true, _ change: (inout Attempt) -> Void = { _ in })
@@ -73,12 +75,14 @@ private actor Holder: LeaseRecipient {
     func commit(_ tree: FileTree) async throws -> FileCommit { try await holder.commit(tree, lease) }
   }
 
-  private func put(_ data: [[UInt8]], _ lease: WorkLease) throws {
+  private func put(_ data: [[UInt8]], _ lease: WorkLease) async throws {
+    if uploadTime > .zero { try await Task.sleep(for: uploadTime) }
     try call(lease)
     chunks.formUnion(data.map(Chunk.name))
   }
 
-  private func commit(_ tree: FileTree, _ lease: WorkLease) throws -> FileCommit {
+  private func commit(_ tree: FileTree, _ lease: WorkLease) async throws -> FileCommit {
+    if uploadTime > .zero { try await Task.sleep(for: uploadTime) }
     try call(lease, writes: false)
     if refusesArtifacts { throw FileError("not declared") }
     let missing = tree.files.flatMap(\.chunks).filter { !chunks.contains($0) }
@@ -308,6 +312,31 @@ private struct Worker {
       #expect(await eventually { await site.holder.renewals > 2 })
       await site.drain()
       #expect(await cause() == nil)
+    }
+  }
+
+  @Test func `an upload that hangs goes to the spool, and outlasts a restart with its result`() async throws {
+    try await withLoop { loop in
+      let site = await Site(on: loop)
+      await site.holder.stallUploads(for: .seconds(3600))
+      var worker = Worker(1, pieces: 0, files: 2)
+      while worker.acknowledged.end == nil { try await worker.step(at: site) }
+      #expect(await site.spool.resultCount == 1)
+      await site.holder.stallUploads(for: .zero)
+      await site.restart()
+      await site.drain()
+      #expect(await site.holder.attempts[worker.lease] == worker.acknowledged)
+    }
+  }
+
+  @Test func `a slow upload reaches the holder although the spool has no room`() async throws {
+    try await withLoop { loop in
+      let site = await Site(on: loop, bytes: 0)
+      await site.holder.stallUploads(for: .milliseconds(1100))
+      var worker = Worker(1, pieces: 0, files: 1)
+      for _ in 0..<4 { try await worker.step(at: site) }
+      #expect(await site.holder.attempts[worker.lease] == Holder.Attempt(artifacts: ["1-0"], end: success))
+      await site.drain()
     }
   }
 
