@@ -2,7 +2,8 @@ import EventLoop
 import Gossip
 import TLS
 
-/// Keeps an authenticated connection, normally without traffic, to each peer, whose clean end proves that a process has exited.
+/// Keeps an authenticated connection to each peer, whose clean end proves that a process has exited. It carries nothing
+/// but `HeldResults`.
 ///
 /// The kernel closes a dead process's idle socket cleanly, while a living process and a rejecting firewall only reset
 /// it. A peer link cannot serve: a crash with unread data resets it too.
