@@ -40,8 +40,9 @@ struct MajorityTests {
         && totals.edits > 20 * Self.histories)
   }
 
-  /// A founder leaves beside a joiner; a returning owner first hears of a restart in place; a voter forgets one.
-  @Test(arguments: [3015, 3116, 1732, 2302]) func `the rules hold in rare histories`(seed: UInt64) {
+  /// A founder leaves beside a joiner; a returning owner first hears of a restart in place; a voter forgets one; a silent
+  /// owner returns during one.
+  @Test(arguments: [3015, 3116, 1732, 2302, 13549]) func `the rules hold in rare histories`(seed: UInt64) {
     var model = MajorityModel.history(seed)
     let hasRecovered = model.recovers()
     #expect(hasRecovered, "\(model.violations)")

@@ -61,7 +61,9 @@ package struct Majority: Sendable {
     if kept != nil || wasBound { assuming = (Set(voters.states.keys).subtracting([me]), now + Self.restartTime) }
     guard let kept else { return }
     // The first renewal ends the peers' longer wait.
-    (end, absences) = (min(kept.leaseEnd, now + usableTime), kept.absences)
+    end = min(kept.leaseEnd, now + usableTime)
+    // A silent voter may have returned to the others meanwhile. If it has not, their votes say so.
+    absences = kept.absences.filter { [isSelfSufficient] in $0.value.cause != .silent || isSelfSufficient }
   }
 
   // MARK: The lease
