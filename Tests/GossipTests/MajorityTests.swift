@@ -136,6 +136,21 @@ struct MajorityTests {
     #expect(model.nodes.map(\.hasRestartMark) == [false, false, false])
   }
 
+  @Test(arguments: 2...7) func `each round asks a majority, two rounds ask all, and so does one after a loss`(size: Int)
+  {
+    var model = settled(size)
+    for node in model.nodes.indices {
+      let majority = model.nodes[node].majority!
+      let rounds = [0, 1].map { Set(majority.peers(inRound: $0, at: model.now)) }
+      #expect(rounds.allSatisfy { majority.voters.isMajority($0.union([majority.me])) })
+      #expect(rounds[0].union(rounds[1]).count == size - 1)
+      if !size.isMultiple(of: 2) { #expect(rounds.map(\.count) == [size / 2, size / 2]) }
+    }
+    model.isolate([1])
+    model.run(for: .seconds(3))
+    #expect([0, 1].map { model.nodes[0].majority!.peers(inRound: $0, at: model.now).count } == [size - 1, size - 1])
+  }
+
   @Test func `a blip and a broken link move nothing, and a silent owner loses its runner after one lease`() {
     var model = settled(3)
     model.isolate([0])

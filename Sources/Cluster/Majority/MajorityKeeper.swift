@@ -38,6 +38,7 @@ package actor MajorityKeeper {
   private var phase = Phase.joining
   private var isReviewDue = false
   private var isWriting = false
+  private var round = 0
   /// The voters with a renewal in flight.
   private var asked: Set<MemberName> = []
   /// The peers whose votes are being returned.
@@ -280,10 +281,12 @@ package actor MajorityKeeper {
     let now = Self.now
     majority?.advance(to: now)
     if restartMark.exists { node.tasks.start(on: self) { await $0.clearRestartMarkIfUnbound() } }
-    for name in voters.states.keys where name != node.name {
-      // A majority has this list of members, and would know of a return.
-      if member(name)?.state == .left { majority?.learn(Absence(.silent), of: name, at: now) }
-      guard asked.insert(name).inserted else { continue }
+    // A majority has this list of members, and would know of a return.
+    for name in voters.states.keys where member(name)?.state == .left {
+      majority?.learn(Absence(.silent), of: name, at: now)
+    }
+    round += 1
+    for name in majority?.peers(inRound: round, at: now) ?? [] where asked.insert(name).inserted {
       node.tasks.start(on: self) { keeper in
         await keeper.ask(name)
         keeper.asked.remove(name)

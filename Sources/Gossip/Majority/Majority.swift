@@ -145,6 +145,17 @@ package struct Majority: Sendable {
   /// Makes the following renewals announce a restart in place.
   package mutating func beginRestart() { isRestarting = true }
 
+  /// The peers to ask in a round, of which there is one a second. While all is well, two halves take turns if each makes
+  /// a majority with this node. A short lease leaves no time for that.
+  package func peers(inRound round: Int, at now: Duration) -> [MemberName] {
+    let all = voters.states.keys.filter { $0 != me }.sorted()
+    guard length >= .seconds(20), hasLease(at: now), absences.isEmpty, suspects(at: now).isEmpty,
+      all.allSatisfy({ grants[$0].map { now - $0 < .milliseconds(2500) } == true })
+    else { return all }
+    let half = all.indices.filter { ($0 + round).isMultiple(of: 2) }.map { all[$0] }
+    return !half.isEmpty && voters.isMajority(Set(half + [me])) ? half : all
+  }
+
   package func renewal(at now: Duration) -> Renewal {
     Renewal(
       node: me, run: run, digest: voters.digest, hasLease: hasLease(at: now), isRestarting: isRestarting,
