@@ -16,7 +16,7 @@ actor AlertDelivery {
   private var doubts: [String: DoubtfulAbsences] = [:]
 
   /// `webhook_failing` ends only with a delivery, so it must not wait.
-  private static let doubtfulKinds = Isolation.consequences.subtracting([.webhookFailing])
+  private static let doubtfulKinds = Isolation.consequences.subtracting([.noMajority, .webhookFailing])
 
   init(_ webhooks: Webhooks, _ records: AlertRecords, node: MemberName, on loop: EventLoop, logger: Logger) {
     (self.webhooks, self.records, self.node, self.loop, self.logger) = (webhooks, records, node, loop, logger)

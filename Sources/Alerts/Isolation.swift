@@ -9,7 +9,7 @@ import Registry
 struct Isolation {
   /// What a node finds because it is cut off.
   static let consequences: Set<Problem.Kind> = [
-    .databaseUnavailable, .queueUnserved, .runLost, .runnerUnavailable, .scheduleFailing, .serviceUnplaced,
+    .databaseUnavailable, .noMajority, .queueUnserved, .runLost, .runnerUnavailable, .scheduleFailing, .serviceUnplaced,
     .webhookFailing,
   ]
   /// A node that stays alone may be the last survivor, whose problems matter.

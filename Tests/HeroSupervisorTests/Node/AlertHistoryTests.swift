@@ -35,6 +35,7 @@ private struct History {
   var isUnplugged = false
   var isReceiverUp = true
   var fullDisk: Int?
+  var withoutMajority: Int?
   /// By webhook, such as "+node_down c" and "-node_down c". A repeated id is dropped.
   private(set) var messages: [String: [String]] = ["chat": [], "json": []]
   private var delivered: Set<String> = []
@@ -75,6 +76,7 @@ private struct History {
   private func problems(of index: Int) -> [OpenProblem] {
     var found = peers[index].failed.map { (kind: Problem.Kind.nodeDown, subject: $0.key, since: $0.value) }
     if found.count == 2 { found.append((.nodeAlone, index, found.map(\.since).max()!)) }
+    if withoutMajority == index { found.append((.noMajority, index, 0)) }
     if fullDisk == index { found.append((.diskLow, index, 0)) }
     return found.map {
       OpenProblem(
@@ -192,6 +194,18 @@ struct AlertHistoryTests {
       #expect(history.chat.count == limit && history.unresolved == [], "seed \(seed)")
       #expect(history.chat.allSatisfy { $0.hasSuffix("node_down \(history.peers[victim].name)") }, "seed \(seed)")
     }
+  }
+
+  @Test func `chat hears of a cut-off node's lost majority only if that lasts`() {
+    var history = History(seed: TestSeed.value, isShared: false)
+    history.isolated = 2
+    history.run(rounds: 16)
+    history.withoutMajority = 2
+    history.run(rounds: 150)
+    #expect(history.chat.sorted() == ["+node_alone c", "+node_down c"])
+    #expect(history.messages["json"]?.contains("+no_majority c") == true)
+    history.run(rounds: 200)
+    #expect(history.chat.last == "+no_majority c")
   }
 
   @Test func `a node that is cut off again does not resolve the alert about itself`() {
