@@ -15,7 +15,7 @@ actor AlertDelivery {
   /// By webhook.
   private var doubts: [String: DoubtfulAbsences] = [:]
 
-  /// `webhook_failing` ends only with a delivery, so it must not wait.
+  /// `webhook_failing` ends only with a delivery, so it must not wait. `no_majority` is true whichever side is at fault.
   private static let doubtfulKinds = Isolation.consequences.subtracting([.noMajority, .webhookFailing])
 
   init(_ webhooks: Webhooks, _ records: AlertRecords, node: MemberName, on loop: EventLoop, logger: Logger) {

@@ -17,7 +17,7 @@ SQLITE = {"sqlite": {}}
 UNREACHABLE, USAGE = -32005, 2
 # A node that starts without its peers need not wait for them.
 QUICK_START = {JOIN_TIMEOUT: "1"}
-# In seconds. Peers learn a node's names and its count of jobs about once a second, and no call shows when.
+# In seconds. Peers learn a node's names within a second and its count of jobs within two, and no call shows when.
 PUBLICATION_TIME = 4
 
 
