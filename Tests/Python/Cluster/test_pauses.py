@@ -2,21 +2,19 @@
 
 import subprocess
 import time
+from urllib.parse import urlsplit
 
 import pytest
-from harness import ENDLESS_LEASE, Cluster, paused, settled, sql, submit, with_lease
+from guarantees.network import Network
+from harness import ENDLESS_LEASE, Cluster, Stores, settled, sql, submit, with_lease
 from live_nodes import ENVIRONMENT, job, postgres_program, wait_for
 
 
-def start(sandbox, new_store):
-    store = with_lease(new_store("postgres"), ENDLESS_LEASE)
-    cluster = Cluster(sandbox, store, 2)
-    cluster.runner("r", cluster.nodes[0])
-    return store["postgres"]["url"], *cluster.nodes
-
-
 def test_a_job_whose_start_waits_for_the_database_stays_queued(sandbox, new_store, gates):
-    url, owner, peer = start(sandbox, new_store)
+    store = with_lease(new_store("postgres"), ENDLESS_LEASE)
+    cluster, url = Cluster(sandbox, store, 2), store["postgres"]["url"]
+    owner, peer = cluster.nodes
+    cluster.runner("r", owner)
     settled(owner, "runner.pause", name="r")
     submit(owner, gates.job("j", "r", held=False, max_attempts=1))
     command, pipes = [postgres_program("psql"), "-XqAt", url], {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
@@ -38,16 +36,25 @@ def test_a_job_whose_start_waits_for_the_database_stays_queued(sandbox, new_stor
 
 
 @pytest.mark.timing
-def test_an_owner_that_was_frozen_during_a_pause_does_not_fire(sandbox, new_store):
-    url, owner, peer = start(sandbox, new_store)
+def test_an_owner_that_was_cut_off_during_a_pause_does_not_fire(sandbox):
+    network = Network(sandbox)
+    store = with_lease(Stores(sandbox)("postgres"), ENDLESS_LEASE)
+    cluster, url = Cluster(sandbox, store, 0), store["postgres"]["url"]
+    owner, peer = cluster.add(), cluster.add()
+    for node, address in zip(cluster.nodes, cluster.seeds, strict=True):
+        node.peers = address
+        node.start(network.wrapper(node))
+    cluster.start()
+    cluster.runner("r", owner)
     peer.cli("schedule", "create", "s", "--every=5s", "--runner=r", "true")
 
     def firings(condition="true"):
         return sql(url, f"SELECT id FROM hero_jobs WHERE id <> 'later' AND {condition}").split()
 
     before = wait_for("the end of the first run", lambda: firings("status > 2"))
-    with paused(owner.process):
+    with network.cut(owner, [peer], [urlsplit(url).port]):
         settled(peer, "schedule.pause", name="s")
+        # The next firing becomes due.
         time.sleep(5)
     assert settled(owner, "job.run", job=job("later", "r", "sleep 2")) == {"success": ""}
     assert firings() == before
