@@ -89,7 +89,8 @@ package actor WorkLoop {
   package func stop(_ lease: WorkLease) async -> Bool {
     // The next owner may have resumed the lease under another runner of the queue.
     guard let held = terms.keys.first(where: { $0.number == lease.number }) else { return false }
-    await execution.stop(held, "stopped")
+    // An owner that stops together with this node recalls its jobs, which must not cost a finished one its files.
+    if declinedAt == nil { await execution.stop(held, "stopped") } else { await execution.interrupt(held, "stopped") }
     return true
   }
 
