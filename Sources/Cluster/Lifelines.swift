@@ -82,7 +82,7 @@ actor Lifelines {
         case .end: me.remove(stream, isClean: true)
         case .failed:
           if case .truncated? = stream.failure {
-            me.remove(stream, isClean: true)
+            me.remove(stream, isClean: !stream.endHidesError())
           } else {
             me.remove(stream, isClean: false)
           }

@@ -106,6 +106,17 @@ public class ByteStream: LoopHandle, @unchecked Sendable {
     return poll(&state, 1, 0) > 0
   }
 
+  /// Whether the `.end` of a socket stands for an error, such as a reset. libuv reports an end if one arrives together
+  /// with data, and so does the system once a write has had the error. Call it once, since it clears the socket's error.
+  package func endHidesError() -> Bool {
+    var (code, size): (Int32, socklen_t) = (0, 4)
+    guard let descriptor = fileDescriptor, getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &size) == 0 else {
+      return true
+    }
+    // This error follows a write to a peer that had closed in order.
+    return [-code, failure?.code ?? 0].contains { $0 != 0 && $0 != UVError.brokenPipe }
+  }
+
   /// Sends bytes in order without blocking. An error surfaces as `.failed` and in `drained()`; later writes are
   /// dropped.
   public func write(_ bytes: [UInt8]) {

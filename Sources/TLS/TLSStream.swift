@@ -332,6 +332,9 @@ public final class TLSStream: DuplexStream, @unchecked Sendable {
     tcp.reset()
   }
 
+  /// See `ByteStream.endHidesError`.
+  package func endHidesError() -> Bool { tcp.endHidesError() }
+
   /// See `TCPStream.setResetsOnClose`.
   package func setResetsOnClose(_ resets: Bool) { tcp.setResetsOnClose(resets) }
 

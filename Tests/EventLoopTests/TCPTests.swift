@@ -122,6 +122,19 @@ struct TCPTests {
     }
   }
 
+  @Test(arguments: [false, true])
+  func `a reset that arrives with data can be told from a close`(resets: Bool) async throws {
+    try await withLoop { loop in
+      let pair = try await Pair.make(on: loop)
+      let inbox = Inbox(pair.client)
+      pair.server.write([1])
+      if resets { pair.server.reset() } else { pair.server.close() }
+      #expect(await eventually { inbox.end != nil })
+      #expect((inbox.end == .end && !pair.client.endHidesError()) == !resets)
+      pair.close()
+    }
+  }
+
   @Test("a reset is seen as ECONNRESET by the reader and by the writer")
   func reset() async throws {
     try await withLoop { loop in

@@ -6,6 +6,7 @@ import time
 
 import pytest
 from database import outage, stall
+from guarantees.network import REJECT, Network
 from harness import (
     ENDLESS_LEASE,
     JOIN_TIMEOUT,
@@ -19,7 +20,7 @@ from harness import (
     submit,
     with_lease,
 )
-from live_nodes import BINARY, job, wait_for
+from live_nodes import BINARY, PATIENCE, job, wait_for
 from service_probes import wait_for_state
 from test_majority import restart_in_place, stop_together
 
@@ -138,6 +139,49 @@ def test_artifacts_outlast_a_crash_of_a_peer_whose_upload_hangs(sandbox, store, 
     time.sleep(SPOOLING_TIME)
     cluster.start(peer)
     finished.assert_completed(owner)
+
+
+@pytest.mark.timing
+def test_a_stopping_owner_does_not_cancel_the_upload_of_a_stopping_peer(sandbox, new_store, gates):
+    store = with_lease(new_store("postgres"), ENDLESS_LEASE)
+    cluster = start(sandbox, store, 1)
+    [owner] = cluster.nodes
+    peer = cluster.add(config={"cluster": {"labels": ["peer"]}, "jobs": {"drain_seconds": 60}})
+    cluster.start(peer)
+    finished = Job(owner, gates, "finished", "peer")
+    finished.wait_at_gate(owner)
+    peer.process.terminate()
+    wait_for("the peer to drain", lambda: peer.name in owner.call("cluster.status")["draining"])
+    with outage(store):
+        finish([finished])
+        cluster.stop(owner)
+        assert peer.process.wait(PATIENCE) == 0
+    for node in owner, peer:
+        node.launch()
+    wait_for("the nodes to be ready", lambda: owner.is_ready() and peer.is_ready())
+    finished.assert_completed(owner)
+
+
+@pytest.mark.timing
+def test_a_result_that_is_announced_through_a_rejecting_firewall_is_no_proof_of_a_crash(sandbox, gates):
+    network, cluster = Network(sandbox), Cluster(sandbox, {"sqlite": {}}, 0)
+    owner, peer = cluster.add(), cluster.add(config={"cluster": {"labels": ["peer"]}, "jobs": {"slots": 2}})
+    network.start(cluster)
+    cluster.runner("peer", owner, concurrency=2, workers="cluster", require=["peer"])
+    finished, running = (Job(owner, gates, name, "peer", has_artifact=False) for name in ("finished", "running"))
+    for each in finished, running:
+        each.wait_at_gate(owner)
+    with network.cut(owner, [peer], verdicts=REJECT):
+        # The owner's host takes the announcement, and its acknowledgement is reset. The owner reads both at once.
+        with paused(owner.process):
+            finish([finished])
+            wait_for("the result", lambda: spooled(peer, "*.result"))
+            time.sleep(0.5)
+        # The owner would end the peer's leases within this time.
+        time.sleep(SPOOLING_TIME)
+    finish([running])
+    for each in finished, running:
+        each.assert_completed(owner)
 
 
 @pytest.mark.parametrize("restart", ["sigterm", "kill"])

@@ -41,10 +41,7 @@ def test_an_owner_that_was_cut_off_during_a_pause_does_not_fire(sandbox):
     store = with_lease(Stores(sandbox)("postgres"), ENDLESS_LEASE)
     cluster, url = Cluster(sandbox, store, 0), store["postgres"]["url"]
     owner, peer = cluster.add(), cluster.add()
-    for node, address in zip(cluster.nodes, cluster.seeds, strict=True):
-        node.peers = address
-        node.start(network.wrapper(node))
-    cluster.start()
+    network.start(cluster)
     cluster.runner("r", owner)
     peer.cli("schedule", "create", "s", "--every=5s", "--runner=r", "true")
 

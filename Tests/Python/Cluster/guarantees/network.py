@@ -69,6 +69,13 @@ class Network:
     def wrapper(self, node):
         return ["setpriv", f"--regid={self.group(node)}", "--keep-groups"]
 
+    def start(self, cluster):
+        """Starts the nodes of a `harness.Cluster` so that they can be cut off."""
+        for node, address in zip(cluster.nodes, cluster.seeds, strict=True):
+            node.peers = address
+            node.start(self.wrapper(node))
+        cluster.start()
+
     @contextlib.contextmanager
     def cut(self, node, peers, ports=(), verdicts=DROP):
         """Separates a node from some peers, and from further ports."""
