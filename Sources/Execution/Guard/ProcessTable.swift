@@ -38,12 +38,14 @@ public enum ProcessTable {
   /// Whether the environment that the process was started with contains exactly this `NAME=value`.
   package static func environment(of pid: Int32, contains assignment: String) -> Bool {
     guard let bytes = KernelFiles.read("/proc/\(pid)/environ", limit: 4 << 20) else { return false }
-    // A scan reads every process of the machine, and `split` would take most of its time in a debug build.
-    return (bytes + [0]).withUnsafeBytes { buffer in
-      let entries = buffer.assumingMemoryBound(to: CChar.self).baseAddress!
-      var start = 0
-      while start < bytes.count, strcmp(entries + start, assignment) != 0 { start += strlen(entries + start) + 1 }
-      return start < bytes.count
+    // A scan reads every process of the machine, so this allocates nothing for each entry.
+    return assignment.withCString { wanted in
+      (bytes + [0]).withUnsafeBytes { buffer in
+        var entry = buffer.assumingMemoryBound(to: CChar.self).baseAddress!
+        let end = entry + bytes.count
+        while entry < end, strcmp(entry, wanted) != 0 { entry += strlen(entry) + 1 }
+        return entry < end
+      }
     }
   }
 
