@@ -1,7 +1,9 @@
 /* In a debug build, ArgumentParser validates an option group whenever it reads it, and each validation reads the nested
-   groups three more times. That takes 80% of the time of `run`. The debug build links this function in place of
-   ParsableArguments._validate(parent:) (--wrap in Package.swift). If that is renamed, this function is simply unused. */
+   groups three more times. Even one validation of each type takes a third of a command's time. So the debug build links
+   this function in place of ParsableArguments._validate(parent:) (--wrap in Package.swift), and validates only for
+   scripts/reference, which reads every command. If the original is renamed, this function is simply unused. */
 #if DEBUG
+#include <stdlib.h>
 
 #define VALIDATE "$s14ArgumentParser17ParsableArgumentsPAAE9_validate6parentyAA8InputKeyVSg_tKFZ"
 /* The six argument registers pass through unread. */
@@ -13,6 +15,7 @@ __attribute__((swiftcall, weak)) void validate(PARAMETERS) __asm__("__real_" VAL
 __attribute__((swiftcall, visibility("hidden"))) void validate_once(PARAMETERS) __asm__("__wrap_" VALIDATE);
 
 __attribute__((swiftcall)) void validate_once(PARAMETERS) {
+  if (!getenv("HERO_TEST_VALIDATE_COMMANDS")) return;
   enum { CAPACITY = 256 };
   static _Thread_local void *valid_types[CAPACITY];
   static _Thread_local int count;
