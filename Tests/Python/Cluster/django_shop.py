@@ -94,7 +94,7 @@ class Shop:
         self.hosts, self.numbers, self.migrations = [], itertools.count(1), []
         self.turns = itertools.count()
         self.database = new_store("postgres")["postgres"]["url"]
-        interpreter = subprocess.check_output([ROOT / "scripts/pypi", "integrations", "python3"], text=True)
+        interpreter = subprocess.check_output([ROOT / "scripts/pypi", "integrations"], text=True)
         self.virtualenv = os.path.dirname(os.path.dirname(interpreter.strip()))
         (sandbox.path / "sitecustomize.py").write_text(QUICK_START)
         #: The versions that the cluster should have as its current and previous releases.
