@@ -1,13 +1,16 @@
-"""Selects, groups and orders the tests for pytest-xdist."""
+"""Selects, groups, orders and paces the tests for pytest-xdist."""
 
 import sys
+from pathlib import Path
 
+import pacing
 import pytest
 from parts import ROOT, SWIFT_TABLE, is_listed, is_selected, part_of
 from swift_tests import SwiftTest, SwiftTests
 
 # Without its cache of rewritten assertions, each worker takes seconds longer to collect the tests.
 sys.dont_write_bytecode = False
+CONTINUES_GROUP = pytest.StashKey[bool]()
 
 
 def pytest_addoption(parser):
@@ -47,6 +50,17 @@ def pytest_collection_modifyitems(config, items):
         if item.get_closest_marker("xdist_group") is None and (group := shared_setup(item)):
             item.add_marker(pytest.mark.xdist_group(group))
     items.sort(key=start_order)
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)  # Before the test's timeout starts.
+def pytest_runtest_protocol(item, nextitem):
+    worker = getattr(item.config, "workerinput", {}).get("workerid")
+    # A wait within a group would leave its nodes running.
+    if worker and not item.stash.get(CONTINUES_GROUP, False):
+        pacing.wait_for_turn(int(worker.removeprefix("gw")), Path(item.config.option.basetemp).parent)
+    if nextitem and (group := item.get_closest_marker("xdist_group")):
+        nextitem.stash[CONTINUES_GROUP] = group == nextitem.get_closest_marker("xdist_group")
+    return (yield)
 
 
 @pytest.hookimpl(wrapper=True)
