@@ -1,9 +1,15 @@
+import Glibc
 import Synchronization
 import Testing
 
 @testable import ArgumentParser
 
-@Suite struct OptionValidationTests {
+@Suite(.serialized) final class OptionValidationTests {
+  private let variable = "HERO_TEST_VALIDATE_COMMANDS"
+
+  init() { setenv(variable, "1", 1) }
+  deinit { unsetenv(variable) }
+
   struct Valid: ParsableArguments { @Flag(name: .short) var quiet = false }
 
   struct Ambiguous: ParsableArguments {
@@ -29,5 +35,12 @@ import Testing
       try Valid._validate(parent: nil)
       #expect(throws: ParsableArgumentsValidationError.self) { try Ambiguous._validate(parent: nil) }
     }
+  }
+
+  @Test func `the debug build validates only on request`() throws {
+    unsetenv(variable)
+    try Ambiguous._validate(parent: nil)
+    setenv(variable, "1", 1)
+    #expect(throws: ParsableArgumentsValidationError.self) { try Ambiguous._validate(parent: nil) }
   }
 }
