@@ -28,7 +28,7 @@ check: test-deps  ## Lint, build and run the unit tests
 test: test-deps  ## Lint, build, and run the unit, simulation, API and core cluster tests (ONLY=part selects parts)
 	@scripts/test --lint $(ONLY)
 
-test-integration: test-deps  ## Run all other tests; installs up to 1.7 GB of packages (ONLY=part selects parts)
+test-integration: test-deps  ## Run the other tests of CI; installs up to 1.7 GB of packages (ONLY=part selects parts)
 	@scripts/test --tier=integration $(ONLY)
 
 test-deps:

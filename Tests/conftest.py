@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pacing
 import pytest
-from parts import ROOT, SWIFT_TABLE, is_listed, is_selected, part_of
+from parts import ROOT, SWIFT_TABLE, TIERS, is_listed, is_selected, part_of
 from swift_tests import SwiftTest, SwiftTests
 
 # Without its cache of rewritten assertions, each worker takes seconds longer to collect the tests.
@@ -14,7 +14,7 @@ CONTINUES_GROUP = pytest.StashKey[bool]()
 
 
 def pytest_addoption(parser):
-    parser.addoption("--tier", default="all", choices=["quick", "integration", "all"])
+    parser.addoption("--tier", default="all", choices=TIERS)
     parser.addoption("--only", action="append", default=[], help="a part, or any text of a test's id")
 
 

@@ -13,6 +13,7 @@ SWIFT = tomllib.loads(SWIFT_TABLE.read_text())
 # `swift test` locks the build directory, so only one could run at a time.
 BUNDLE = ROOT / ".build/debug/hero-supervisorPackageTests.xctest"
 BUNDLE_COMMAND = [BUNDLE, "--testing-library", "swift-testing"]
+LONG = re.findall(r"^[^#\n].*", (ROOT / "Tests/long-tests.txt").read_text(), re.M)
 CLIENT = "Tests/Python/Client"
 CORE = "Tests/Python/Cluster/test_core_methods.py"
 
@@ -50,6 +51,7 @@ SWIFT_PARTS = {
     "api": "",
 }
 PARTS = [*SWIFT_PARTS, *PYTHON_PARTS]
+TIERS = ["quick", "integration", "long", "all"]
 QUICK_PARTS = ["unit", "simulations", "seeds", "api", "core"]
 
 
@@ -68,7 +70,9 @@ def is_listed(test, list_name):
 
 
 def tier_of(test):
-    """`make test` runs the quick tier, and `make test-integration` every other test."""
+    """`make test` runs the quick tier, `make test-long` the long one, and `make test-integration` every other test."""
+    if any(re.search(pattern, test) for pattern in LONG):
+        return "long"
     is_omitted = test.partition(".")[0] in SWIFT["integration_targets"] or is_listed(test, "integration")
     return "quick" if part_of(test) in QUICK_PARTS and not is_omitted else "integration"
 
