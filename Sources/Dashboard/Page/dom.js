@@ -140,6 +140,10 @@ export function table(label, columns) {
   return h("table", {"aria-label": label}, h("thead", {}, h("tr", {}, headings)), h("tbody"));
 }
 
+/** A list of `[name, value]`, without those that have no value. */
+export const facts = pairs => h("dl", {}, pairs.filter(([, value]) => value).map(([name, value]) =>
+  h("div", {}, h("dt", {}, name), h("dd", {}, value))));
+
 /** A cell that names its column where there is no room for headings. */
 export const cell = (label, ...children) => h("td", {"data-label": label}, children);
 

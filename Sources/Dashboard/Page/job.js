@@ -151,6 +151,7 @@ function describe(job, runner, options) {
   const facts = isClosing(job) ? [["Caller", job.caller_id], ["Created", ago(job.created_at)]] : [
     ["Runner", h("a", {href: address("jobs", {runner: job.runner})}, job.runner)],
     ["Executor", job.executor],
+    ["Release", job.release],
     ["Context", job.context_id && h("a", {href: address("jobs", {context_id: job.context_id})}, job.context_id)],
     ["Caller", job.caller_id && h("a", {href: address("jobs", {caller_id: job.caller_id})}, job.caller_id)],
     ["Timeout", describeTimeout(job, runner)],

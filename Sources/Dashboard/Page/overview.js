@@ -1,6 +1,7 @@
-// The first look: what is wrong with the cluster, which jobs failed and why, what happened lately.
+// The first look: what is wrong with the cluster, which jobs failed and why, how services are, what happened lately.
 
 import {connection} from "./connection.js";
+import {showRecentDeployments} from "./deployments.js";
 import {h, shortList, showList} from "./dom.js";
 import {describe} from "./events.js";
 import {follow, watchCluster} from "./feed.js";
@@ -9,6 +10,7 @@ import {Nodes} from "./nodes.js";
 import {showPlots} from "./plots.js";
 import {loadProblems, problemItem} from "./problems.js";
 import {keepFresh, PROMPTLY, REGULARLY} from "./refresh.js";
+import {showServices} from "./services.js";
 import {session} from "./session.js";
 import {Totals} from "./totals.js";
 import {Webhooks} from "./webhooks.js";
@@ -27,8 +29,10 @@ export function show(main, {query}, signal, report) {
   const noted = h("section", {"aria-label": "Notes", hidden: true}, h("h2", {}, "Notes"), notes.element);
   const trouble = h("div", {class: "trouble"}, open, noted);
   const [nodes, hooks, news, totals] = [new Nodes(), new Webhooks(), new News(), new Totals()];
+  const deployed = h("div", {class: "deployed"},
+    session.may("service.list") && showServices(signal, report), session.may("deployment.list") && showRecentDeployments(signal, report));
   main.append(h("div", {class: "headline"}, h("h1", {}, "Overview"), summary), failover, totals.element, nodes.slots,
-    trouble, nodes.element, hooks.element);
+    trouble, deployed, nodes.element, hooks.element);
 
   if (session.may("jobs.query")) {
     trouble.append(totals.failures);
@@ -52,7 +56,7 @@ export function show(main, {query}, signal, report) {
     return;
   }
 
-  trouble.after(showPlots(signal, report));
+  deployed.after(showPlots(signal, report));
 
   // Polled separately from the nodes: a long runner list is fetched less often, and unresponsive nodes delay the
   // webhook list.

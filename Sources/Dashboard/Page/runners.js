@@ -2,8 +2,9 @@
 
 import {actionButton, perform} from "./actions.js";
 import {connection} from "./connection.js";
+import {History} from "./deployments.js";
 import {ask, field} from "./dialog.js";
-import {cell, h, number, showList, table} from "./dom.js";
+import {cell, facts, h, number, showList, table} from "./dom.js";
 import {watchCluster} from "./feed.js";
 import {ago, ownerNote, runnerAddress, state} from "./format.js";
 import {headingsOf, Listing, rankIn} from "./listing.js";
@@ -22,16 +23,17 @@ const COLUMNS = [
 ];
 
 export function show(main, {name, query}, signal, report) {
-  if (name) showOne(main, name, signal, report); else showAll(main, query, signal, report);
+  if (name) showOne(main, name, query, signal, report); else showAll(main, query, signal, report);
 }
 
-function showOne(main, name, signal, report) {
+function showOne(main, name, query, signal, report) {
   const [problems, details] = [h("ul", {class: "problems"}), h("section", {"aria-label": "Release"})];
   const summary = table("Runner", headingsOf(COLUMNS));
   summary.className = "runners";
   summary.hidden = true;
   const gaps = h("p", {class: "problem", hidden: true});
-  main.append(h("h1", {}, name), problems, gaps, summary, details);
+  const history = new History(name, query, signal, report, () => refreshAll());
+  main.append(h("h1", {}, name), problems, gaps, summary, history.element, details);
   const refresh = watchRunners(gaps, signal, report, all => {
     const own = all.filter(runner => runner.name === name);
     summary.hidden = !own.length;
@@ -44,10 +46,17 @@ function showOne(main, name, signal, report) {
   const refreshAll = () => {
     refresh();
     refreshProblems();
+    refreshRelease();
   };
+  let deployed;
   // This call alone fails while the runner's node is down.
-  keepFresh(async () => {
-    showList(details, [await connection.call("runner.get", [name])], () => "release", describeRelease);
+  const refreshRelease = keepFresh(async () => {
+    const runner = await connection.call("runner.get", [name]);
+    showList(details, [runner], () => "release", describeRelease);
+    // The history is larger, and so is polled less often.
+    const latest = `${runner.deployment_id} ${runner.release}`;
+    if (deployed && deployed !== latest) history.refresh();
+    deployed = latest;
   }, signal, report, PROMPTLY);
 }
 
@@ -57,14 +66,15 @@ function variableNames({env_vars: plain = {}, secret_env: secrets = {}}) {
 
 function describeRelease(runner) {
   const {code = {}} = runner;
-  const facts = [
+  const pairs = [
     ["Release", runner.release ?? "none"], ["Since", ago(runner.released_at)], ["Previous release", runner.previous_release],
-    ["Unfinished deployment", runner.next_release], ["Variables", variableNames(runner)],
-    ["Variables of prepare", variableNames(code)], ["Executor of its code", code.executor],
-  ].filter(([, value]) => value);
-  const commands = [["prepare", code.prepare], ["before_update", code.before_update]].filter(([, text]) => text);
-  return h("div", {}, h("h2", {}, "Code and variables"),
-    h("dl", {}, facts.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value)))),
+    ["Next release", runner.next_release], ["Variables", variableNames(runner)],
+    ["Variables of prepare", variableNames(code)], ["Files of install", code.install?.files.join(", ")],
+    ["Executor of its code", code.executor],
+  ];
+  const commands = [["install", code.install?.command], ["prepare", code.prepare], ["before_update", code.before_update]]
+    .filter(([, text]) => text);
+  return h("div", {}, h("h2", {}, "Code and variables"), facts(pairs),
     commands.map(([name, text]) => [h("h2", {}, name), h("pre", {role: "group", tabindex: "0", "aria-label": name}, text)]),
     !runner.release && h("p", {class: "none"}, "To give a runner code or variables, use: hero-supervisor apply"));
 }
@@ -151,7 +161,7 @@ function buttons({name, state, node, paused, owner}, refresh) {
         run("runner.pause", {name}, `${name} paused. New jobs will wait in its queue.`), {label: `Pause ${name}`}),
     actionButton("runner.update", "Settings …", async () => { if (await changeSettings(name, owner)) refresh(); },
       {label: `Settings for ${name}`}),
-    !currentRoute().name && h("a", {class: "button", href: runnerAddress(name), "aria-label": `Release of ${name}`}, "Release"),
+    !currentRoute().name && h("a", {class: "button", href: runnerAddress(name), "aria-label": `History of ${name}`}, "History"),
     isStopped && actionButton("start_runner", "Start", () =>
       run("start_runner", {actor_id: name}, `${name} started.`), {label: `Start ${name}`}),
     !isStopped && actionButton("stop_runner", "Stop …", async () => {

@@ -4,13 +4,14 @@ import {actionButton, perform} from "./actions.js";
 import {connection} from "./connection.js";
 import {ask, field} from "./dialog.js";
 import {cell, h, number, showList, table} from "./dom.js";
-import {command, ownerNote, plainReason, releaseNote, serviceAddress, size, span, state} from "./format.js";
+import {command, firstLine, ownerNote, plainReason, releaseNote, serviceAddress, size, span, state} from "./format.js";
 import {headingsOf, Listing, rankIn} from "./listing.js";
 import {keepFresh, PROMPTLY, REGULARLY} from "./refresh.js";
 import {address} from "./route.js";
 import {serviceLog} from "./servicelog.js";
 
 const SIGNALS = ["HUP", "USR1", "USR2", "WINCH", "TTIN", "TTOU", "INT", "QUIT", "TERM", "KILL"];
+const SHOWN_BRIEFLY = 8;
 const stateRank = rankIn(["failing", "halted", "waiting", "stopping", "stopped", "starting", "updating"]);
 const totalOf = ({copies}, key) => copies.reduce((sum, copy) => sum + (copy[key] ?? 0), 0);
 const COLUMNS = [
@@ -49,6 +50,29 @@ function showOne(main, name, query, signal, report) {
     showList(copies.tBodies[0], service.copies, ({node, replica}) => `${node} ${replica}`, copyRow);
   }, signal, report, PROMPTLY);
 }
+
+/** The overview's table of services, where there are any: those in the worst state first. */
+export function showServices(signal, report) {
+  const list = table("Services", ["Service", "State", "Ready", "Release"]);
+  const more = h("a", {href: "#/services"});
+  const element = h("section", {"aria-label": "Services", hidden: true}, h("h2", {}, "Services ", h("small", {}, more)), list);
+  keepFresh(async () => {
+    const services = await connection.call("service.list");
+    element.hidden = !services.length;
+    more.hidden = services.length <= SHOWN_BRIEFLY;
+    more.textContent = `all ${services.length}`;
+    const first = services.toSorted((a, b) => stateRank(a.state) - stateRank(b.state)).slice(0, SHOWN_BRIEFLY);
+    // Without the copies, whose uptime would redraw each row.
+    const briefs = first.map(({name, state, ready, desired, release, reason}) => ({name, state, ready, desired, release, reason}));
+    showList(list.tBodies[0], briefs, ({name}) => name, briefRow);
+  }, signal, report, REGULARLY);
+  return element;
+}
+
+const briefRow = service => h("tr", {},
+  h("th", {scope: "row"}, h("a", {href: serviceAddress(service.name)}, service.name)),
+  h("td", {title: service.reason && firstLine(service.reason)}, state(service.state)),
+  cell("ready", `${service.ready} of ${service.desired}`), cell("release", service.release && h("span", {class: "id"}, service.release)));
 
 const memory = bytes => cell("memory", bytes ? size(bytes) : "");
 
