@@ -42,6 +42,8 @@ class FakeNode:
         self.calls: list[tuple[str, Any]] = []
         #: The keys that came with it.
         self.keys: list[Any] = []
+        #: The `Hero-Release` header of each call, or `None`.
+        self.releases: list[Any] = []
         #: The nodes whose part each response says that it lacks.
         self.unreachable: list[str] = []
         node = self
@@ -52,6 +54,7 @@ class FakeNode:
             def do_POST(self) -> None:
                 call = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
                 node.keys.append(self.headers["Authorization"])
+                node.releases.append(self.headers["Hero-Release"])
                 node.calls.append((call["method"], call.get("params")))
                 answer = {"jsonrpc": "2.0", "id": call["id"]}
                 try:

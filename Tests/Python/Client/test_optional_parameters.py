@@ -20,13 +20,3 @@ def test_rebalance_moves_services():
         assert client.rebalance() == []
         assert client.rebalance(services=True) == result["service_moves"]
     assert [params for _, params in node.calls] == [{"dry_run": False}, {"dry_run": False, "services": True}]
-
-
-def test_a_deployment_is_continued_with_its_token():
-    methods = {"config.apply": lambda params: {}, "runner.deploy": lambda params: None}
-    with FakeNode(methods) as node, Client(node.endpoint, "key") as client:
-        client.apply_config("shop", services_only=True, deployments={})
-        assert client.deploy_runner("shop", "5f0c", action="abandon") == {}
-    applied, abandoned = (params for _, params in node.calls)
-    assert (applied["services_only"], applied["deployments"]) == (True, {})
-    assert abandoned == {"name": "shop", "token": "5f0c", "action": "abandon"}

@@ -46,6 +46,8 @@ from .tasks import App, Task
 from .types import (
     Attempt,
     ClusterStatus,
+    Deployment,
+    DeploymentRunner,
     Event,
     EventPage,
     FileSet,
@@ -74,6 +76,8 @@ __all__ = [
     "ClusterStatus",
     "Conflict",
     "ConnectionLost",
+    "Deployment",
+    "DeploymentRunner",
     "Event",
     "EventPage",
     "FileError",

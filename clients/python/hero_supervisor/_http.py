@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Generator
 from dataclasses import dataclass
 from typing import Optional
@@ -10,6 +11,9 @@ from urllib.parse import unquote
 from .endpoints import Endpoint
 
 _MAX_LINE = 64 * 1024
+
+#: A token (RFC 9110, section 5.6.2), short enough for any limit on headers.
+_TOKEN = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]{1,128}")
 
 #: A parsing step that yields when it needs more bytes. Empty input means end of stream.
 _Read = Generator[None, bytes, bytes]
@@ -44,18 +48,22 @@ class Answer:
 _LARGE_BODY = 1 << 20
 
 
-def request_head(endpoint: Endpoint, key: Optional[str], length: int, wants_progress: bool = False) -> bytes:
+def request_head(
+    endpoint: Endpoint, key: Optional[str], length: int, wants_progress: bool = False, release: str = ""
+) -> bytes:
     """Returns the request line and headers of a JSON POST.
 
     :param length: the size of the body in bytes.
     :param wants_progress: asks the node to send spaces ahead of a slow response, as long as the call makes progress.
+    :param release: the caller's release, whose tasks the node keeps from older workers. Ignored unless it is a token.
     """
     authorization = f"Authorization: Bearer {key}\r\n" if key else ""
     expectation = "Expect: 100-continue\r\n" if expects_continue(length) else ""
     progress = "Hero-Progress: 1\r\n" if wants_progress else ""
+    origin = f"Hero-Release: {release}\r\n" if _TOKEN.fullmatch(release) else ""
     return (
         f"POST {endpoint.path} HTTP/1.1\r\nHost: {endpoint.authority}\r\nContent-Type: application/json\r\n"
-        f"Content-Length: {length}\r\nAccept: application/json\r\n{authorization}{expectation}{progress}\r\n"
+        f"Content-Length: {length}\r\nAccept: application/json\r\n{authorization}{expectation}{progress}{origin}\r\n"
     ).encode()
 
 

@@ -272,6 +272,8 @@ class JobDetails(Record):
     directory: Optional[str] = None
     wait_for: Optional[str] = None
     array_size: Optional[int] = None
+    #: Set only by `Client.get`: the release that a step keeps, also if its runner gets another.
+    release: Optional[str] = None
 
 
 @dataclass(frozen=True)
@@ -402,6 +404,58 @@ class RunnerStatus(Record):
     #: The nodes whose jobs are missing from the counts.
     unreachable: tuple[str, ...] = field(default=(), metadata={"read": tuple})
     #: Each service's `name`, `state`, and `ready` and `desired` copies. Only `runner_status` reports them.
+    services: tuple[Mapping[str, Any], ...] = field(default=(), hash=False, metadata={"read": tuple})
+
+
+@dataclass(frozen=True)
+class DeploymentRunner(Record):
+    """One runner's part in a deployment."""
+
+    name: str
+    #: Counts the runner's deployments from 1. `Client.rollback_runner` takes it as `to`.
+    number: int
+    #: The number to which a rollback returns from this one; 0 is the state before the first.
+    parent: Optional[int] = None
+    #: In a rollback, the number to which it returns.
+    restores: Optional[int] = None
+    release: Optional[str] = None
+    previous_release: Optional[str] = None
+    #: Each `node` and its `state`. Only `Client.deployment` reports them, while they prepare the release.
+    nodes: tuple[Mapping[str, str], ...] = field(default=(), hash=False, metadata={"read": tuple})
+    #: The `node`, `state`, `output` and any `error` of `before_update`.
+    migration: Optional[Mapping[str, str]] = field(default=None, hash=False)
+
+
+@dataclass(frozen=True)
+class Deployment(Record):
+    """A change of runners' code, variables, services, schedules and templates, which the cluster finishes or undoes."""
+
+    id: str
+    #: `apply`, `rollback`, or `set` for a change that was written immediately.
+    kind: str
+    #: Who began it.
+    by: str
+    #: Such as `preparing`, `migrating`, `updating` or `undoing`, and finally `ended`.
+    step: str
+    #: `None` until it has ended. Then `succeeded`, `failed` (and undone), `halted` (failed and not undone), or
+    #: `withdrawn` (it met another, and changed nothing).
+    outcome: Optional[str] = None
+    error: Optional[str] = None
+    #: What was restored, and what was not.
+    notes: tuple[str, ...] = field(default=(), metadata={"read": tuple})
+    #: The name under which the definitions were applied.
+    name: Optional[str] = None
+    commit: Optional[str] = None
+    started_at: Optional[datetime] = _time()
+    ended_at: Optional[datetime] = _time()
+    #: Those that the key may read.
+    runners: tuple[DeploymentRunner, ...] = field(
+        default=(), metadata={"read": lambda runners: tuple(DeploymentRunner.read(runner) for runner in runners)}
+    )
+    #: The `kind`, `name` and `action` of each.
+    changes: tuple[Mapping[str, str], ...] = field(default=(), hash=False, metadata={"read": tuple})
+    #: Each one's `name`, `state`, `ready`, `desired` and `reason`. Only `Client.deployment` reports them, while the
+    #: deployment waits for them.
     services: tuple[Mapping[str, Any], ...] = field(default=(), hash=False, metadata={"read": tuple})
 
 

@@ -25,6 +25,7 @@ from ..errors import (
 from ..types import (
     ENDED,
     ClusterStatus,
+    Deployment,
     Event,
     EventPage,
     FileSet,
@@ -626,19 +627,25 @@ class Client:
         """
         return dict(self.call("runner.update", {"name": name, **settings}))
 
-    def deploy_runner(self, name: str, token: str, *, action: str = "migrate") -> dict[str, Any]:
-        """Advances a deployment that `apply_config` has begun. Repeat it until `step` is `updating` or `error` is set.
+    def rollback_runner(self, name: str, *, to: Optional[int] = None, id: Optional[str] = None) -> dict[str, Any]:
+        """Begins to return a runner to an earlier deployment, or undoes the one that is running or halted.
 
-        :param action: `prepare` stops before the migration. `abandon` ends the deployment, and returns `{}`.
+        The result has the runner's settings and, unless the runner has no history, the `deployment` as JSON. It does
+        not wait: pass that one's `id` to `deployment` until it has an `outcome`.
+
+        :param to: the number of a successful deployment; by default, the one before the current one.
+        :param id: the ID of the new deployment. A repeat with the same ID does not go further back.
         """
-        return dict(self.call("runner.deploy", {"name": name, "token": token, "action": action}) or {})
+        return dict(self.call("runner.rollback", _given({"name": name, "to": to, "id": id})))
 
-    def rollback_runner(self, name: str) -> dict[str, Any]:
-        """Returns a runner's jobs and services to its previous release, or ends its unfinished deployment.
+    def deployment(self, id: str) -> Deployment:
+        """Returns a deployment, with the progress of its nodes and services."""
+        return Deployment.read(self.call("deployment.get", {"id": id}))
 
-        The result has the runner's settings. It does not wait for services to restart.
-        """
-        return dict(self.call("runner.rollback", {"name": name}))
+    def deployments(self, runner: Optional[str] = None, *, limit: int = 10) -> list[Deployment]:
+        """Returns the latest deployments of all runners or of one, newest first."""
+        found = self.call("deployment.list", _given({"runner": runner, "limit": limit}))
+        return [Deployment.read(deployment) for deployment in found]
 
     def runner_defaults(self) -> dict[str, Any]:
         """The `workers` and `concurrency` that new runners get; `None` if one is not set."""
@@ -733,21 +740,21 @@ class Client:
         prune: Optional[bool] = None,
         adopt: Optional[str] = None,
         disown: bool = False,
-        services_only: bool = False,
-        deployments: Optional[Mapping[str, str]] = None,
+        deploy: Optional[Mapping[str, Any]] = None,
     ) -> dict[str, Any]:
         """Sets definitions as `hero-supervisor apply` does. Returns the `changes` and `warnings`.
 
         Webhooks, services, templates and runner defaults are pruned only if they are given, even empty. It does not
-        wait for services to start. A runner's new `code` is not uploaded or used: the result lists it in `deployments`,
-        for `deploy_runner`.
+        wait for services to start. It uploads no code, and new `code` needs `deploy`.
 
         :param prune: whether to delete the entries of this name that are no longer given, or to keep them.
         :param adopt: a former name, whose entries are taken over.
         :param disown: entries of this name that are no longer given lose their owner, instead of being deleted.
-        :param services_only: changes only runner defaults, runners and services, and completes no deployment.
-        :param deployments: maps each runner to the token of the deployment that this call continues.
+        :param deploy: an `id`, and optionally `commit` and `keep_on_failure`. The changes then become a deployment,
+            which the cluster finishes or undoes. The result has it as JSON in `deployment`, if one was needed, or else
+            names in `missing_code` the runners whose files the cluster lacks.
         :raise WrongState: if a schedule or a service is no longer given, without `prune` or `disown`.
+        :raise Conflict: if another deployment is running on one of the runners; `data` names it.
         """
         lists = {"runners": [dict(item) for item in runners], "schedules": [dict(item) for item in schedules]}
         if webhooks is not None:
@@ -763,10 +770,8 @@ class Client:
             params["adopt"] = adopt
         if disown:
             params["disown"] = True
-        if services_only:
-            params["services_only"] = True
-        if deployments is not None:
-            params["deployments"] = dict(deployments)
+        if deploy is not None:
+            params["deploy"] = dict(deploy)
         return dict(self.call("config.apply", params))
 
     def export_config(self, name: Optional[str] = None) -> dict[str, Any]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import logging
 import math
+import os
 import ssl
 import time
 from collections.abc import Sequence
@@ -172,7 +173,8 @@ class Transport:
         parser = _http.AnswerParser()
         answer, is_sent = None, False
         try:
-            head = _http.request_head(endpoint, self._key, len(body), request.wants_progress)
+            release = os.environ.get("HERO_RELEASE", "")
+            head = _http.request_head(endpoint, self._key, len(body), request.wants_progress, release)
             if _http.expects_continue(len(body)):
                 _send_all(stream, head, idle_timeout, deadline)
                 answer = _refusal(stream, parser, deadline)
