@@ -24,7 +24,7 @@ const stateOf = ({outcome, step}) =>
   outcome ? state(outcome) : h("span", {class: "state running"}, step === "updating_stores" ? "updating" : step);
 
 function commitOf({commit}) {
-  const short = commit?.replace(/^([\da-f]{12})[\da-f]+/, "$1");
+  const short = commit?.replace(/^([\da-f]{12})[\da-f]+/, "$1").replace(/^(.{20}).+/u, "$1…");
   return short && h("span", {class: "id", title: commit}, short);
 }
 
@@ -196,7 +196,7 @@ function partsOf(deployment, runner) {
       part(`migration ${each.name}`, each.migration, migration => describeMigration(`before_update${of(each)}`, migration, error)),
     ]),
     part("services", services, describeServices),
-    part("changes", changes, () => h("div", {}, h("h3", {}, "Changes"), h("ul", {class: "changed"},
+    part("changes", changes, () => h("div", {}, h("h3", {}, "Changes"), h("ul", {class: "items"},
       changes.map(change => h("li", {}, `${change.action} ${change.kind.replace("_", " ")} `, h("strong", {}, change.name)))))),
   ].filter(Boolean);
 }
@@ -205,7 +205,7 @@ const reason = text => h("pre", {class: "reason error", role: "group", "aria-lab
 
 const NODE_NOTES = {absent: "prepares it later", ineligible: "does not run this code"};
 
-const describeNodes = (title, nodes) => h("div", {}, h("h3", {}, title), h("ul", {class: "progressing", "aria-label": title},
+const describeNodes = (title, nodes) => h("div", {}, h("h3", {}, title), h("ul", {class: "items", "aria-label": title},
   nodes.map(({node, state: name}) => h("li", {}, h("strong", {}, node), " ", state(name), " ", h("small", {}, NODE_NOTES[name])))));
 
 function describeMigration(title, {node, state: name, error, output}, shownError) {
@@ -214,9 +214,9 @@ function describeMigration(title, {node, state: name, error, output}, shownError
     output && h("pre", {class: "reason", role: "group", "aria-label": `Output of ${title}`, tabindex: 0}, plainText(output)));
 }
 
-const describeServices = services => h("div", {}, h("h3", {}, "Services"), h("ul", {class: "progressing", "aria-label": "Services"},
+const describeServices = services => h("div", {}, h("h3", {}, "Services"), h("ul", {class: "lines", "aria-label": "Services"},
   services.map(({name, state: now, ready, desired, reason: why}) => h("li", {},
-    h("strong", {}, h("a", {href: serviceAddress(name)}, name)), " ", state(now), ` ${ready} of ${desired} ready `,
+    h("strong", {}, h("a", {href: serviceAddress(name)}, name)), " ", state(now), `, ${ready} of ${desired} ready `,
     why && h("small", {title: why}, firstLine(why))))));
 
 /** The overview's table of the latest deployments, where there are any. */

@@ -11,7 +11,7 @@ import {address} from "./route.js";
 import {serviceLog} from "./servicelog.js";
 
 const SIGNALS = ["HUP", "USR1", "USR2", "WINCH", "TTIN", "TTOU", "INT", "QUIT", "TERM", "KILL"];
-const SHOWN_BRIEFLY = 8;
+const SHOWN_BRIEFLY = 5;
 const stateRank = rankIn(["failing", "halted", "waiting", "stopping", "stopped", "starting", "updating"]);
 const totalOf = ({copies}, key) => copies.reduce((sum, copy) => sum + (copy[key] ?? 0), 0);
 const COLUMNS = [

@@ -626,25 +626,23 @@ def test_the_overview_has_notes_and_failures_show_their_standard_output(page, no
 
 
 def test_runners_jobs_and_services_name_their_release(page, node):
-    def deploy(prepare):
-        runner = {"name": "coded", "env_vars": {"MODE": "live"}, "code": {"prepare": prepare}}
-        service = {"name": "coded", "runner": "coded", "payload": "sleep 600"}
-        return {"name": "coded", "runners": [runner], "services": [service]}
-
-    [begun] = settled(node, "config.apply", **deploy("touch first"))["deployments"]
-    step = {"name": "coded", "token": begun["token"]}
-    wait_for("the preparation", lambda: node.call("runner.deploy", **step)["step"] == "updating")
-    node.call("config.apply", deployments={"coded": begun["token"]}, **deploy("touch first"))
+    runner = {"name": "coded", "env_vars": {"MODE": "live"}, "code": {"prepare": "touch first"}}
+    service = {"name": "coded", "runner": "coded", "payload": "sleep 600"}
+    settled(node, "config.apply", name="coded", runners=[runner], services=[service], deploy={"id": "coded"})
+    wait_for("the deployment", lambda: node.call("deployment.get", id="coded")["outcome"])
+    release = node.call("runner.get", name="coded")["release"]
     run(node, "coded", runner="coded")
     for view in "job/coded", "services/coded":
         page.go(f"#/{view}")
-        page.find(f"//table//small[.='release {begun['release']}']")
-    [unfinished] = node.call("config.apply", **deploy("touch second"))["deployments"]
+        page.find(f"//table//small[.='release {release}']")
+    run(node, "coded.step", runner="coded", env_vars={"HERO_STEP": "step"})
+    page.go("#/job/coded.step")
+    page.find(f"//div[dt='Release'][dd='{release}']")
     page.go("#/runners?search=coded")
     page.click("Settings …")
     page.click("Reset", within="//dialog")
     page.sees("This also removes its code")
     page.confirm("Cancel")
-    page.click("Release")
-    page.sees(begun["release"], "Unfinished deployment", unfinished["release"], "MODE", "touch first")
+    page.click("History")
+    page.sees(f"Release\n{release}", "MODE", "touch first")
     node.call("config.apply", name="coded", services=[], prune=True)
