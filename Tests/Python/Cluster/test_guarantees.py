@@ -5,7 +5,7 @@ import itertools
 import pytest
 from guarantees import driver, plans
 from guarantees.features import FEATURES, promises, table
-from guarantees.plans import EVENTS, Plan
+from guarantees.plans import EVENTS, PAIRED, Plan
 from live_nodes import STORES
 
 # These events meet every feature only in the long run, as `STORE/features/EVENT`.
@@ -71,8 +71,13 @@ def test_a_pair(sandbox, new_store, text):
     driver.play(Plan.parse(text), sandbox, new_store)
 
 
+@pytest.mark.parametrize("plan", plans.interruptions(), ids=str)
+def test_an_interrupted_deployment(sandbox, new_store, plan):
+    driver.play(plan, sandbox, new_store)
+
+
 def test_every_event_is_played_here():
-    played = [*(each.values[0] for each in single_events()), *map(Plan.parse, ALONE + PAIRS)]
+    played = [*(each.values[0] for each in single_events()), *map(Plan.parse, ALONE + PAIRS), *plans.interruptions()]
     assert {step.event for plan in played for step in plan.steps} == set(EVENTS)
 
 
@@ -87,14 +92,14 @@ def test_a_sqlite_plan_keeps_its_majority():
 def test_every_possible_pair_has_a_plan_on_each_store_that_its_text_repeats():
     pairs = plans.pairs(seed=1)
     found = {kind: {tuple(s.event for s in plan.steps) for plan in pairs if plan.store == kind} for kind in STORES}
-    on_sqlite = EVENTS.keys() - {"database-outage", "failover", "lossy-failover", "brief-silence"}
+    on_sqlite = set(PAIRED) - {"database-outage", "failover", "lossy-failover", "brief-silence"}
     on_sqlite -= {"outage-restart", "cut-off-peer"}
-    on_postgres = EVENTS.keys() - {"store-move", "partition", "peer-restart"}
+    on_postgres = set(PAIRED) - {"store-move", "partition", "peer-restart"}
     assert found["postgres"] == set(itertools.product(on_postgres, repeat=2))
     after_the_move = {("store-move", name) for name in on_postgres}
     assert found["sqlite"] == set(itertools.product(on_sqlite - {"store-move"}, on_sqlite)) | after_the_move
     assert {plan.size for plan in pairs} == {2, 3, 4, 5, 6}
-    for plan in [*plans.single_events(), *pairs, *plans.sequences(seed=1, count=20)]:
+    for plan in [*plans.single_events(), *plans.interruptions(), *pairs, *plans.sequences(seed=1, count=20)]:
         assert Plan.parse(str(plan)) == plan
 
 

@@ -11,6 +11,7 @@ from guarantees.history import (
     Excuse,
     History,
     LostRuns,
+    Migration,
     MinorityCall,
     Outcome,
     Ownership,
@@ -131,16 +132,28 @@ def lost_between(start, end):
     return [gone("job"), put("submissions", "job", 95), ROLLBACK, allowed(COMMITS), listed(COMMITS, 110, END, text)]
 
 
-def released(flaw=None, **fields):
-    return add("releases", Release("v2", flaw, start=100, end=120, **fields))
+def deployed(releases, sightings, flaw, working, fields):
+    """The programs that are `working` have the right version a minute later."""
+    fields = {"outcome": "failed" if flaw else "succeeded"} | fields
+    release = Release("v2", flaw, start=100, end=120, ended_at=120, **fields)
+    later = [Sighting(180, 181, name, "v1" if release.is_undone else "v2") for name in working]
+    return lambda history: [add(releases, release)(history), add(sightings, *later)(history)]
+
+
+def released(flaw=None, working=("web", "workers"), **fields):
+    return deployed("releases", "sightings", flaw, working, fields)
 
 
 def seen(name, version, moment):
     return add("sightings", Sighting(moment, moment + 0.1, name, version))
 
 
-def shipped(flaw=None):
-    return add("code_releases", Release("v2", flaw, start=100, end=120))
+def shipped(flaw=None, working=("service", "job"), **fields):
+    return deployed("code_releases", "code_sightings", flaw, working, fields)
+
+
+def migrated(version, node, moment, is_overlap=False):
+    return add("migrations", Migration(moment, node, version, is_overlap))
 
 
 def used(name, version, moment, seconds=0.1):
@@ -170,6 +183,7 @@ ROLLBACK = add("rollbacks", Span(start=90, end=100))
 LINK, COMMITS = ("link_down", "n3"), ("commits_lost", "database")
 LICENSED, HANDOVER = "service:licensed", add("excuses", handover("service:licensed", "n1", 98, 102))
 RESTORED, BAD_WEB = ran(f"{WEB}:v1", "start n1 2, start n1 110"), ran(f"{WEB}:v2", "fail n1 102, fail n1 103")
+UNDONE_BY_FAULT = shipped(may_fail=True, outcome="failed")
 INTERRUPTED, NEW_WORKER = ran("shop-0", "start n1 95, start n2 104"), worker("n1", "v2", "start at 105")
 
 # By the one invariant that must reject them.
@@ -310,6 +324,27 @@ BAD = {
         "a job gets bad code": [shipped("service"), used("job", "v2", 110)],
         "a copy keeps bad code": [shipped("service"), used("service", "v2", 121)],
         "a copy starts although the migration fails": [shipped("before_update"), used("service", "v2", 110)],
+        "a job gets code that a fault undoes": [UNDONE_BY_FAULT, used("job", "v2", 110)],
+        "a copy keeps it after the undo": [UNDONE_BY_FAULT, used("service", "v2", 121)],
+    },
+    "deployments_end_by_themselves": {
+        "it waits for a second command": [shipped(may_fail=True, outcome=None)],
+        "its undo fails": [shipped("service", may_fail=True, outcome="halted")],
+        "that of a directory does": [released("web", is_disturbed=True, outcome="halted")],
+        "a good version fails although only the command was killed": [shipped(outcome="failed")],
+        "a bad version succeeds": [shipped("before_update", outcome="succeeded")],
+    },
+    "deployments_leave_a_working_version": {
+        "the service stays down after an undo": [shipped("service", working=["job"]), used("service", "v1", 99)],
+        "no job starts": [shipped(working=["service"]), used("job", "v2", 110)],
+        "the workers stay down": [released("workers", working=["web"])],
+    },
+    "migrations_exclude_each_other": {
+        "one outlives its node": [migrated("v2", "n1", 105), migrated("v3", "n2", 205, is_overlap=True)],
+        "one outlives its lost commit": [migrated("v2", "n1", 95), migrated("v2", "n2", 105, True), ROLLBACK],
+    },
+    "migrations_run_once": {
+        "a new owner repeats one": [migrated("v2", "n1", 105), migrated("v2", "n2", 110), killed("n1", 106)],
     },
     "a_bad_version_halts_at_its_first_copy": {
         "two workers fail": [released("workers"), worker("n1", "v2", "fail at 102"), worker("n2", "v2", "fail at 104")],
@@ -360,6 +395,10 @@ BAD = {
 GOOD = {
     "both codes run during a deployment": [shipped(), used("service", "v2", 105), used("job", "v1", 118, seconds=5)],
     "bad code is tried and undone": [shipped("service"), used("service", "v2", 110), used("job", "v1", 121)],
+    "a fault undoes good code": [UNDONE_BY_FAULT, used("service", "v2", 110), used("job", "v1", 121)],
+    "it undoes a good directory": [released(is_disturbed=True, may_fail=True, outcome="failed"), RESTORED],
+    "migrations take turns": [migrated("v2", "n1", 105), migrated("v3", "n2", 106)],
+    "a forgotten migration is repeated": [migrated("v2", "n1", 95), migrated("v2", "n1", 105), ROLLBACK],
     "nothing happens": [],
     "a disk is lost": [gone("job"), gone(RUN), add("losses", Span(start=0, end=105))],
     "a submission and a firing are lost": [gone("job"), put("submissions", "job", 95), gone(RUN), ROLLBACK],

@@ -88,6 +88,7 @@ def main():
     progress = None if options.plans else Progress()
     chosen = options.plans or [
         *plans.single_events(),
+        *plans.interruptions(),
         *plans.pairs(progress.seed),
         *plans.sequences(progress.seed, options.sequences),
     ]

@@ -1,70 +1,58 @@
 """The events in which `apply` alone deploys a new version of a runner's code."""
 
 import random
-import time
 
-from .event import Event
+from .applying import Applying
+from .codebase import Codebase
 from .history import Release
 
 
-class CodeDeployment(Event):
-    title, deploys_code = "Deployment", True
+class CodeDeployment(Applying):
+    title, deploys_code, runner = "Deployment", True, Codebase.runner
     # For how long `prepare` runs if another event should meet it.
     overlap_seconds = 3
 
     @classmethod
     def may_overlap(cls, earlier):
-        # One would replace the other.
+        # One would wait for the other.
         return super().may_overlap(earlier) and not earlier.deploys_code
 
     def prepare(self):
         super().prepare()
         self.codebase = self.scene.work.codebase
-        self.runner = self.codebase.runner
-        self.codebase.await_service()
-        self.former = self.scene.call("runner.get", name=self.runner)["release"]
+        self.codebase.await_services()
 
     def begin(self):
-        self.launch()
+        self.launch_new()
 
-    def launch(self, flaw=None):
+    def launch_new(self, flaw=None):
+        self.launch(self.codebase.add_version(flaw, self.overlap_seconds if self.other else 0), flaw)
+
+    def launch(self, version, flaw):
         scene = self.scene
-        version = self.codebase.add_version(flaw, self.overlap_seconds if self.other else 0)
-        self.release = scene.add(scene.history.code_releases, Release(version, flaw))
-        if self.other or flaw == "service":
+        if self.other:
+            scene.allow(("service_halted", f"{self.runner}.*"), ("service_failing", f"{self.runner}.*"))
+        elif flaw == "service":
             scene.allow(("service_halted", self.runner), ("service_failing", self.runner))
-        self.apply(version)
-        self.wait_for("the deployment to begin", lambda: self.process.poll() is not None or self.has_begun())
-
-    def has_begun(self):
-        return "next_release" in (self.scene.peek("runner.get", name=self.runner) or {})
-
-    def apply(self, version):
-        name = f"apply-code-{version}"
-        self.log = self.scene.sandbox.path / f"{name}.log"
-        self.process = self.scene.command("apply", "-f", self.codebase.files[version], log=name)
-
-    def repeat_until_applied(self, version):
-        deadline = time.monotonic() + self.scene.patience
-        while status := self.process.wait(self.scene.patience):
-            assert self.other and time.monotonic() < deadline, f"apply exited with {status}: {self.log.read_text()}"
-            time.sleep(1)
-            self.apply(version)
+        release = scene.add(scene.history.code_releases, Release(version, flaw, may_fail=self.may_fail))
+        self.apply(release, self.codebase.files[version])
 
     def recover(self):
-        self.repeat_until_applied(self.release.version)
-        self.codebase.version = self.release.version
-        self.end()
+        self.await_end()
 
-    def end(self):
-        """From now on only one version may run, unless a node keeps its processes without hearing of that."""
+    def await_end(self):
+        """From then on only one version may run, unless a node keeps its processes without hearing of that."""
+        self.await_outcome()
+        release = self.release
+        if not release.is_undone:
+            self.codebase.version = release.version
         if not (self.other and self.other.isolates_node):
-            self.release.close()
-        self.scene.note(f"the deployment of {self.release.version} has ended")
-        self.codebase.submit_jobs(self.release.version)
+            release.close()
+        self.codebase.submit_jobs(release.version)
 
     def conclude(self):
-        self.codebase.await_service()
+        self.codebase.await_services()
+        self.codebase.await_use(self.release.ended_at)
 
 
 class BadCodeDeployment(CodeDeployment):
@@ -74,28 +62,18 @@ class BadCodeDeployment(CodeDeployment):
     flaws = ("prepare", "before_update", "service")
 
     def begin(self):
-        self.launch(random.Random(self.other.name()).choice(self.flaws) if self.other else self.flaws[0])
+        self.launch_new(random.Random(self.other.name()).choice(self.flaws) if self.other else self.flaws[0])
 
     def recover(self):
         self.await_failure()
         for flaw in () if self.other else self.flaws[1:]:
-            self.launch(flaw)
+            self.launch_new(flaw)
             self.await_failure()
 
     def await_failure(self):
-        """Another event may interrupt the command or its undoing. The operator then applies the former file."""
-        status, output = self.process.wait(self.scene.patience), self.log.read_text()
-        assert status != 0, f"a version whose {self.release.flaw} fails was deployed: {output}"
-        runner, service = (self.scene.call(f"{kind}.get", name=self.runner) for kind in ("runner", "service"))
-        assert runner["release"] == self.former, f"a failed deployment has changed the release: {runner}"
-        is_undone = status == 1 and "next_release" not in runner and service["release"] == self.former
-        if not self.other:
-            assert is_undone, f"apply has not undone it: {output}{runner}\n{service}"
-            assert f"the flaw of {self.release.version}" in output, f"apply does not show what failed: {output}"
-        elif not is_undone or service["state"] != "running":
-            self.apply(self.codebase.version)
-            self.repeat_until_applied(self.codebase.version)
-        self.end()
+        self.await_end()
+        output = self.log.read_text()
+        assert self.other or f"the flaw of {self.release.version}" in output, f"apply does not show it: {output}"
 
 
 CODE_DEPLOYMENTS = (CodeDeployment, BadCodeDeployment)

@@ -2,25 +2,24 @@
 
 import itertools
 import random
-import re
-import time
 
 from service_probes import wait_for_state
 
-from .event import Event
+from .application import Application
+from .applying import Applying
 from .history import WEB, Release
 
 
-class Deployment(Event):
+class Deployment(Applying):
     """A long task runs throughout, so it outlasts the `stop_grace` of each worker that has it."""
 
     title, deploys, needs_own_directories = "Deployment", True, True
-    flags = ()
+    runner = Application.runner
     numbers = itertools.count()
 
     @classmethod
     def may_overlap(cls, earlier):
-        # One would replace the other.
+        # One would wait for the other.
         return super().may_overlap(earlier) and not earlier.deploys
 
     def prepare(self):
@@ -41,37 +40,25 @@ class Deployment(Event):
     def launch(self, flaw=None):
         scene, application = self.scene, self.application
         version = application.add_version(flaw)
-        self.release = scene.add(scene.history.releases, Release(version, flaw, is_disturbed=bool(self.other)))
+        release = Release(version, flaw, is_disturbed=self.is_disturbed, may_fail=self.may_fail)
+        scene.add(scene.history.releases, release)
         if self.other:
             # The other event may keep a new copy from starting, after the old one has stopped.
             scene.allow(*itertools.product(("service_halted", "service_failing"), application.services))
             if self.other.refuses_writes:
                 scene.pause(WEB)
-        self.apply(version, *self.flags)
-        self.wait_for("the definition to be stored", lambda: self.process.poll() is not None or self.is_stored(version))
+        application.install()
+        self.apply(release, application.file(version))
 
-    def apply(self, version, *flags):
-        # A machine may have joined since the last attempt.
+    def has_ended(self):
+        # A machine may have joined meanwhile.
         self.application.install()
-        name = f"apply-{version}"
-        self.log = self.scene.sandbox.path / f"{name}.log"
-        self.process = self.scene.command("apply", "-f", self.application.file(version), *flags, log=name)
-
-    def is_stored(self, version):
-        return (self.scene.peek("service.get", name="web") or {}).get("directory") == self.application.directory(
-            version
-        )
-
-    def repeat_until_applied(self, version):
-        deadline = time.monotonic() + self.scene.patience
-        while status := self.process.wait(self.scene.patience):
-            assert self.other and time.monotonic() < deadline, f"apply exited with {status}: {self.log.read_text()}"
-            time.sleep(1)
-            self.apply(version)
+        return super().has_ended()
 
     def recover(self):
-        self.repeat_until_applied(self.release.version)
-        self.application.version = self.release.version
+        self.await_outcome()
+        if not self.release.is_undone:
+            self.application.version = self.release.version
         if not self.other:
             self.release.close()
 
@@ -96,7 +83,7 @@ class BadDeployment(Deployment):
     The other service works, so it has to be restored too. An overlapping event meets only one of these versions.
     """
 
-    title, flags = "Bad deployment", ("--undo-on-failure",)
+    title = "Bad deployment"
     flaws = ("workers", "web")
 
     def begin(self):
@@ -115,30 +102,20 @@ class BadDeployment(Deployment):
         super().launch(flaw)
 
     def recover(self):
-        self.repeat_until_undone()
+        self.await_undo()
         if not self.other:
             self.await_services()
             self.application.await_workers()
             self.launch(self.flaws[1])
-            self.repeat_until_undone()
+            self.await_undo()
 
-    def repeat_until_undone(self):
-        """A command that could not restore everything says so. The operator then applies the former file first."""
-        deadline, former = time.monotonic() + self.scene.patience, self.application.version
-        while not self.is_undone():
-            assert self.other and time.monotonic() < deadline, f"apply has not undone it: {self.log.read_text()}"
-            self.apply(former)
-            self.repeat_until_applied(former)
-            self.launch(self.release.flaw)
+    def await_undo(self):
+        super().recover()
         if not self.other:
-            self.release.close()
+            output = self.log.read_text()
+            assert "restored: " in output and "not restored: " not in output, f"apply does not report it: {output}"
             if self.pause:
                 self.pause.close()
-
-    def is_undone(self):
-        status, output = self.process.wait(self.scene.patience), self.log.read_text()
-        assert status != 0, f"a version whose {self.release.flaw} cannot work was deployed: {output}"
-        return status == 1 and bool(re.search(r"\brestored: ", output)) and "not restored: " not in output
 
 
 DEPLOYMENTS = (Deployment, BadDeployment)

@@ -33,6 +33,7 @@ def finish(scene, work, events):
     scene.history.entries = ledger.entries(work.app)
     if work.codebase:
         scene.history.code_sightings.extend(work.codebase.starts())
+        scene.history.migrations = list(work.codebase.migrations())
 
 
 def drains_last(scene):

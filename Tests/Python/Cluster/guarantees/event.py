@@ -23,6 +23,8 @@ class Event:
     fewest_nodes = 1
     # Whether it replaces all stores, or some node's, so that nothing can be in progress meanwhile.
     is_exclusive = False
+    # Whether it is itself a combination of events, and so is left out of the generated pairs and sequences.
+    is_combination = False
     # Whether a node or the database does not respond while it lasts.
     is_outage = False
     # How many nodes it keeps from voting at a time, and whether their peers then lack the proof that they have stopped.
@@ -49,7 +51,8 @@ class Event:
 
     def __init__(self, scene, target):
         self.scene, self.wanted = scene, target
-        # The event that overlaps this one. Commands may fail then, and the operator repeats them.
+        # The event that overlaps this one. Commands may fail then, and the operator repeats them,
+        # except an `apply` whose plan is stored.
         self.other = None
         self.is_over = threading.Event()
 

@@ -531,7 +531,9 @@ class Upgrade(RestartInPlace):
 
     def prepare(self):
         super().prepare()
-        self.target.install(os.environ.get("HERO_OLD_BINARY", BINARY))
+        # A deployment needs this release on all members, and its plan ends the way back.
+        has_plans = self.scene.has_deployments or self.scene.has_code
+        self.target.install(BINARY if has_plans else os.environ.get("HERO_OLD_BINARY", BINARY))
         self.scene.restart_in_place(self.target)
         self.target.install(BINARY)
 

@@ -48,7 +48,7 @@ class LossyFailover(Failover):
     @classmethod
     def may_be_overlapped(cls, later):
         # Such an order would be lost with its commit.
-        return not issubclass(later, RunnerOrder)
+        return not (issubclass(later, RunnerOrder) or later.deploys or later.deploys_code)
 
     @property
     def overlaps_a_start(self):

@@ -34,6 +34,8 @@ Status = namedtuple("Status", "time node items")
 Alert = namedtuple("Alert", "time is_open kind subject cause")
 # A version of one of the application's services that was found running, or of its schedule, at some time in between.
 Sighting = namedtuple("Sighting", "start end name version")
+# A start of `before_update`, and whether a process of an earlier one still ran.
+Migration = namedtuple("Migration", "time node version is_overlap")
 # An attempt of a task that has not completed, and counts towards `max_attempts`.
 SpentAttempt = namedtuple("SpentAttempt", "job started cause")
 # A call to a node that had no majority, with its error's code or None, and whether its change existed afterwards.
@@ -97,13 +99,22 @@ def handover(names, former_owner, start, end):
 
 @dataclass
 class Release(Span):
-    """From the `apply` of a version until only that one may run, or only the former one if it has a flaw."""
+    """From the `apply` of a version until only that one may run, or only the former one if it was undone."""
 
     version: str
     # The service that does not work in it. For a runner's code: `prepare`, `before_update` or `service`.
     flaw: str | None = None
     # Whether another event overlaps it.
     is_disturbed: bool = False
+    # Whether a fault may make it fail without a flaw.
+    may_fail: bool = False
+    # What `deployment.get` reported for its only accepted `apply`, and when. None if it did not end.
+    outcome: str | None = None
+    ended_at: float = math.inf
+
+    @property
+    def is_undone(self):
+        return bool(self.flaw) or self.outcome == "failed"
 
 
 @dataclass
@@ -162,6 +173,7 @@ class History:
     sightings: list = field(default_factory=list)
     # Those of the runner with code, named `job` or `service`.
     code_sightings: list = field(default_factory=list)
+    migrations: list = field(default_factory=list)
     spent_attempts: list = field(default_factory=list)
     minority_calls: list = field(default_factory=list)
     ownerships: list = field(default_factory=list)

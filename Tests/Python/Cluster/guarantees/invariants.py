@@ -218,7 +218,7 @@ def interruptions(history):
 
 def is_restored(history, release, earlier, later):
     """Whether a copy starts again because a bad version has replaced it. A fault may keep that one from launching."""
-    if not release.flaw or not earlier.job.startswith(SERVICE) or not release.has(later.time, LAUNCH_SECONDS):
+    if not release.is_undone or not earlier.job.startswith(SERVICE) or not release.has(later.time, LAUNCH_SECONDS):
         return False
     copy, _, version = earlier.job.rpartition(":")
     if version != version_at(history.releases, release.start):
@@ -273,7 +273,7 @@ def urgent_jobs_go_first(history):
 
 
 def version_at(releases, moment):
-    deployed = [release.version for release in releases if not release.flaw and release.end <= moment]
+    deployed = [release.version for release in releases if not release.is_undone and release.end <= moment]
     return [FIRST_VERSION, *deployed][-1]
 
 
@@ -282,7 +282,7 @@ def wrong_versions(sightings, releases, may_reach):
     wrong = {}
     for seen in sightings:
         running = [each for each in releases if each.start <= seen.end and seen.start <= each.end]
-        arriving = [each.version for each in running if not each.flaw or may_reach(each, seen.name)]
+        arriving = [each.version for each in running if not each.is_undone or may_reach(each, seen.name)]
         if seen.version not in (version_at(releases, seen.start), *arriving):
             wrong.setdefault((seen.name, seen.version), f"{seen.name} had {seen.version} at {clock(seen.start)}")
     return wrong.values()
@@ -300,9 +300,46 @@ def nothing_runs_without_its_code(history):
 
 
 def only_the_deployed_code_runs(history):
-    """Bad code never reaches a job, and reaches the service only if no earlier step fails."""
+    """Code that is undone never reaches a job, and reaches the service only if no earlier step fails."""
+
+    def may_reach(release, name):
+        return name == "service" and release.flaw in (None, "service")
+
     sightings = [seen for seen in history.code_sightings if seen.version != NO_CODE]
-    yield from wrong_versions(sightings, history.code_releases, lambda release, name: release.flaw == name)
+    yield from wrong_versions(sightings, history.code_releases, may_reach)
+
+
+def deployments_end_by_themselves(history):
+    """No command follows an accepted `apply`, so a halted or endless deployment would stay that way."""
+    for release in history.releases + history.code_releases:
+        allowed = ["failed"] if release.flaw else ["succeeded", *(["failed"] if release.may_fail else [])]
+        if release.outcome not in allowed:
+            yield f"{release.version} has {release.outcome or 'not ended'}, but should have {' or '.join(allowed)}"
+
+
+def deployments_leave_a_working_version(history):
+    for releases, sightings, names in (
+        (history.releases, history.sightings, ("web", "workers")),
+        (history.code_releases, history.code_sightings, ("service", "job")),
+    ):
+        for release, name in itertools.product(releases, names):
+            wanted = (name, version_at(releases, release.end))
+            if not any((seen.name, seen.version) == wanted and seen.end >= release.ended_at for seen in sightings):
+                yield f"no {name} had {wanted[1]} after the deployment of {release.version}"
+
+
+def migrations_exclude_each_other(history):
+    for each in history.migrations:
+        if each.is_overlap:
+            yield f"that of {each.version} started on {each.node} at {clock(each.time)} while another still ran"
+
+
+def migrations_run_once(history):
+    """Only a database that has forgotten the start or the outcome may repeat one."""
+    for earlier, later in itertools.combinations(history.migrations, 2):
+        is_forgotten = any(earlier.time < span.end < later.time for span in history.rollbacks)
+        if earlier.version == later.version and not is_forgotten:
+            yield f"that of {later.version} ran on {earlier.node}, and again on {later.node} at {clock(later.time)}"
 
 
 def a_bad_version_halts_at_its_first_copy(history):
@@ -346,6 +383,10 @@ INVARIANTS = (
     only_the_deployed_version_runs,
     nothing_runs_without_its_code,
     only_the_deployed_code_runs,
+    deployments_end_by_themselves,
+    deployments_leave_a_working_version,
+    migrations_exclude_each_other,
+    migrations_run_once,
     a_bad_version_halts_at_its_first_copy,
     deployments_spend_no_attempts,
     gaps_are_bounded,

@@ -13,14 +13,15 @@ from .deployments import DEPLOYMENTS
 from .events import FAULTS
 from .failovers import FAILOVERS
 from .features import table
+from .interruptions import INTERRUPTIONS
 from .orders import ORDERS
 from .partial_faults import PARTIAL_FAULTS
 from .partitions import PARTITIONS
 
-EVENTS = {
-    event.name(): event
-    for event in (*FAULTS, *FAILOVERS, *PARTIAL_FAULTS, *PARTITIONS, *ORDERS, *DEPLOYMENTS, *CODE_DEPLOYMENTS)
-}
+KINDS = (FAULTS, FAILOVERS, PARTIAL_FAULTS, PARTITIONS, ORDERS, DEPLOYMENTS, CODE_DEPLOYMENTS, INTERRUPTIONS)
+EVENTS = {event.name(): event for event in itertools.chain(*KINDS)}
+# The events of which the pairs and sequences consist.
+PAIRED = [name for name, event in EVENTS.items() if not event.is_combination]
 SIZES, USUAL_SIZE = range(2, 7), 3
 # PostgreSQL's node lease and round trip, the gossip profile and `History.margin`. Job leases keep their defaults.
 SETTINGS = {
@@ -59,7 +60,7 @@ FEATURE_SETTINGS = {
 @dataclasses.dataclass(frozen=True)
 class Step:
     event: str
-    # "n1", which owns all runners at first, or "owner", which does at the time.
+    # "n1", which owns all runners at first, or "owner", which does at the time. Or the step of a deployment.
     target: str = "n1"
     # Whether it begins while the previous event is in progress.
     overlaps: bool = False
@@ -186,14 +187,18 @@ def single_events():
     return [Plan(store, EVERY_FEATURE, (Step(event.name()),)) for event in listed for store in event.stores]
 
 
+def interruptions():
+    return [Plan(store, "patient", (Step(event.name()),)) for event in INTERRUPTIONS for store in event.stores]
+
+
 def pairs(seed):
-    chosen = (choose(names, store, seed) for names in itertools.product(EVENTS, repeat=2) for store in STORES)
+    chosen = (choose(names, store, seed) for names in itertools.product(PAIRED, repeat=2) for store in STORES)
     return list(filter(None, chosen))
 
 
 def sequences(seed, count, length=5):
     chance = random.Random(seed)
-    drawn = (choose(tuple(chance.choices(list(EVENTS), k=length)), store, seed) for store in itertools.cycle(STORES))
+    drawn = (choose(tuple(chance.choices(PAIRED, k=length)), store, seed) for store in itertools.cycle(STORES))
     return list(itertools.islice(filter(None, drawn), count))
 
 
