@@ -322,7 +322,6 @@ ERRORS = {
     "strict without a shell": ("jobs.create", {"job": job("other", "bounded", executor="python", strict=True)}),
     "rollback of an unknown service": ("service.rollback", {"name": "missing"}),
     "rollback without a release": ("runner.rollback", {"name": "short"}),
-    "replaced deployment": ("runner.deploy", {"name": "coded", "token": "other"}),
 }
 ENDED = ["failed", "killed", "slow", "dependent", "expired", "stopped", "no-secret", "no-artifact"]
 ENDED += ["no-directory", "strict", "forced", "rules.check", "rules.skipped", "rules.teardown", "words", "twice"]

@@ -40,10 +40,18 @@ HALFWAY = {"name": "halfway", "code": {"prepare": "echo prepared >made", "before
 LARGE = {f"V{number}": "0123456789" * 10_000 for number in range(8)}
 
 
-def deploy(node, version, word, check=True):
+def deploy(node, version, word, check=True, file=APPLIED):
     (node.sandbox.path / "app/version").write_text(f"{version} ")
-    (node.sandbox.path / "app.yaml").write_text(APPLIED % {"word": word, "report": REPORT})
+    (node.sandbox.path / "app.yaml").write_text(file % {"word": word, "report": REPORT})
     return node.cli("apply", "-f", "app.yaml", check=check)
+
+
+def await_outcome(node, deployment):
+    def ended():
+        found = node.call("deployment.get", id=deployment)
+        return found["outcome"] and found
+
+    return wait_for(lambda: f"the end of {node.call('deployment.get', id=deployment)}", ended)
 
 
 def fill_service(node):
@@ -55,7 +63,7 @@ def fill_service(node):
 
 
 def fill(node):
-    """Returns the token of the unfinished deployment."""
+    """Needs a node of 0.6.0. Returns the token of the unfinished deployment."""
     (node.sandbox.path / "app").mkdir()
     node.call("register_runner", name="app", queue="app")
     node.call("secret.set", runner="app", name="token", value="correct-horse")
@@ -102,7 +110,15 @@ def rollbacks(node):
     yield from values("a job after the rollback: result", node.call("job.run", job=job("rolled-back", "app", REPORT)))
 
 
-def finish_deployment(node, token):
+def finish_with_plan(node):
+    """The unfinished deployment counts as halted, so the next one of its file takes it over."""
+    node.call("config.apply", name="halfway", runners=[HALFWAY], deploy={"id": "halfway"})
+    plan = await_outcome(node, "halfway")
+    assert plan["outcome"] == "succeeded", plan
+    yield f"the migration printed {plan['runners'][0]['migration']['output'].strip()}"
+
+
+def finish_with_token(node, token):
     def advance():
         status = node.call("runner.deploy", name="halfway", token=token)
         assert "error" not in status, status
@@ -111,6 +127,12 @@ def finish_deployment(node, token):
     wait_for("the migration", advance)
     node.call("config.apply", name="halfway", runners=[HALFWAY], deployments={"halfway": token})
     yield from values("the migration: result", node.call("job.result", job_id=f"before-update-{token}"))
+
+
+def finish_deployment(node, token):
+    """The upgrade test also reads this data with 0.6.0, which has no plans."""
+    has_plans = "result" in node.respond("deployment.list", {})
+    yield from finish_with_plan(node) if has_plans else finish_with_token(node, token)
     yield from values("runner halfway after its deployment", node.call("runner.get", name="halfway"), ["released_at"])
 
 

@@ -1,6 +1,7 @@
 """The recorded facts of the releases, and their corrections."""
 
 import gzip
+import re
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -17,6 +18,13 @@ def recorded_facts(fixtures, part):
     return gzip.decompress((fixtures / f"{part}.txt.gz").read_bytes()).decode().splitlines()
 
 
+def removals():
+    """Returns the regular expression of each line of removals.txt."""
+    return {line: re.compile(".*".join(map(re.escape, line.split("*")))) for line in lines(HERE / "removals.txt")}
+
+
 def corrected(fixtures, facts):
-    corrections = dict(line.split(" => ") for line in lines(HERE / "corrections.txt"))
-    return {corrections.get(f"{fixtures.name}: {fact}", fact) for fact in facts}
+    corrections, removed = dict(line.split(" => ") for line in lines(HERE / "corrections.txt")), removals().values()
+    named = {f"{fixtures.name}: {fact}": fact for fact in facts}
+    kept = [key for key in named if not any(pattern.fullmatch(key) for pattern in removed)]
+    return {corrections.get(key, named[key]) for key in kept}

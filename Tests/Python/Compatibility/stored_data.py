@@ -70,8 +70,8 @@ def node_with_webhook(sandbox, binary, store, status):
     return PartialNode(sandbox, binary, "n1", config), store.get("postgres", {}).get("url"), receiver
 
 
-def fill(node):
-    """Returns the secrets, the lease and the event cursor that the node has handed out."""
+def fill(node, issued):
+    """Returns the secrets, the lease and the event cursor that the node has handed out, beside those in `issued`."""
 
     def submit(*jobs):
         outcomes = node.call("jobs.submit", jobs=jobs)
@@ -102,14 +102,19 @@ def fill(node):
     limits = {"scopes": ["user", "worker"], "runners": ["main"], "caller_id": "shop", "expires_at": FUTURE}
     keys = {name: node.call("key.create", name=name, **limits)["key"] for name in ("valid", "revoked")}
     node.call("key.revoke", name="revoked")
-    issued = {"keys": keys, "lease": lease, "cursor": cursor}
-    issued |= catalog.fill(node) | controls.fill(node) | orders.fill(node) | deployments.fill(node)
+    issued = {"keys": keys, "lease": lease, "cursor": cursor} | issued
+    issued |= catalog.fill(node) | controls.fill(node) | orders.fill(node)
+    if "deployment" not in issued:
+        issued |= deployments.fill(node)
     meanings.fill(node)
     return issued
 
 
-def record(binary, fixtures, kind, filling=contextlib.nullcontext):
-    """`filling` makes a context from the running node, in which the data is stored."""
+def record(binary, fixtures, kind, filling=contextlib.nullcontext, deploying_binary=None):
+    """`filling` makes a context from the running node, in which the data is stored.
+
+    `deploying_binary` stores the releases beforehand, for a node that cannot deploy code in that context.
+    """
     with Sandbox() as sandbox:
         node, url, receiver = node_with_webhook(sandbox, binary, sandbox.store(kind), status=503)
         catalog.configure(node)
@@ -118,10 +123,15 @@ def record(binary, fixtures, kind, filling=contextlib.nullcontext):
         if url:
             # A node that opens a copy of the data waits for the lease of the killed one.
             node.variables["HERO_STORE_POSTGRES_LEASE_SECONDS"] = "15"
+        node.binary, issued = deploying_binary or binary, {}
+        node.start()
+        if deploying_binary:
+            issued = {"cursor": node.call("events.list")["cursor"]} | deployments.fill(node)
         # With PostgreSQL, a clean stop leaves the file `instance.stopped`.
-        node.start().stop()
+        node.stop()
+        node.binary = binary
         with filling(node.start()):
-            issued = fill(node)
+            issued = fill(node, issued)
             wait_for("a failed webhook delivery", receiver.messages)
             gate = spool.fill(node)
         orders.begin_stops(node)

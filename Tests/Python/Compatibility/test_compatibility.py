@@ -6,7 +6,7 @@ from live_nodes import ROOT, Sandbox
 from . import stored_data, swift_names
 from .facts import breaks
 from .parts import DATA, INTERFACES, Stores
-from .recorded import LAST_RELEASE, RELEASES, corrected, recorded_facts
+from .recorded import LAST_RELEASE, RELEASES, corrected, recorded_facts, removals
 
 
 def marks(part):
@@ -40,6 +40,11 @@ def check(part, release, current):
 @pytest.mark.parametrize("part", INTERFACES)
 def test_interface(part):
     check(part, LAST_RELEASE, set(INTERFACES[part](ROOT)))
+
+
+def test_each_removal_names_a_recorded_interface():
+    facts = [f"{LAST_RELEASE.name}: {fact}" for part in INTERFACES for fact in recorded_facts(LAST_RELEASE, part)]
+    assert [line for line, pattern in removals().items() if not any(map(pattern.fullmatch, facts))] == []
 
 
 @pytest.mark.parametrize("part, release", DATA_CASES)

@@ -5,7 +5,7 @@ import json
 from live_nodes import BINARY, job, wait_for
 
 from .calls import expect
-from .cluster import DIRECTIONS
+from .cluster import DIRECTIONS, OLD_BINARY, PREVIOUS_RELEASE
 
 REPORT = 'echo "$(cat prepared) $WORD ${#S}"'
 NOTE = "killed 1 process that the command left running"
@@ -22,23 +22,84 @@ def expect_output(results, output):
     expect(results, dict.fromkeys(results, {"success": output}))
 
 
-def use_releases(nodes, entry, step):
-    """Each version's command line deploys once, and another node then returns to the first of these releases."""
+def deploy(entry, version, binary, check=True):
     directory = entry.sandbox.path / "app"
     directory.mkdir(exist_ok=True)
+    (directory / "version").write_text(version)
     code = {"from": "app", "prepare": "cp version prepared", "before_update": "test -s prepared"}
-    runner = {"workers": "cluster", "code": code, "env": {"WORD": step}, "secret_env": {"S": "s"}}
+    runner = {"workers": "cluster", "code": code, "env": {"WORD": f"of-{version}"}, "secret_env": {"S": "s"}}
     (entry.sandbox.path / "app.yaml").write_text(json.dumps({"name": "app", "runners": {"app": runner}}))
+    return entry.cli("apply", "-f", "app.yaml", binary=binary, check=check)
+
+
+def version_of(entry):
+    return entry.call("runner.get", name="app")["env_vars"]["WORD"].removeprefix("of-")
+
+
+def expect_version(nodes, entry, name, version):
+    wait_for(f"version {version} at all nodes", lambda: all(version_of(node) == version for node in nodes))
+    expect_output(run_everywhere(nodes, entry, name, REPORT), f"{version} of-{version} 13\n")
+
+
+def expect_refused_code(entry, binary, reason):
+    before, done = entry.call("runner.get", name="app"), deploy(entry, "refused", binary, check=False)
+    assert done.returncode != 0 and reason in done.stderr.lower(), done
+    expect(entry.call("runner.get", name="app"), before)
+
+
+def deploy_with_old_version(nodes, entry, step):
     if "app" not in entry.call("list_runners"):
         entry.call("register_runner", name="app", queue="app")
         entry.call("secret.set", runner="app", name="s", value="correct-horse")
-    for version, binary in DIRECTIONS:
-        (directory / "version").write_text(f"{step}-{version}")
-        entry.cli("apply", "-f", "app.yaml", binary=binary)
-        expect_output(run_everywhere(nodes, entry, f"app-{step}-{version}", REPORT), f"{step}-{version} {step} 13\n")
-    release = nodes[nodes.index(entry) - 1].call("runner.rollback", name="app")["release"]
-    wait_for("the rollback", lambda: all(node.call("runner.get", name="app")["release"] == release for node in nodes))
-    expect_output(run_everywhere(nodes, entry, f"rollback-{step}", REPORT), f"{step}-{DIRECTIONS[0][0]} {step} 13\n")
+    for version in f"{step}-a", f"{step}-b":
+        deploy(entry, version, OLD_BINARY)
+        expect_version(nodes, entry, f"app-{version}", version)
+
+
+def roll_back_without_plan(nodes, entry, step):
+    """The two stored releases change places. Another node takes the call, and then the new command line."""
+    current = version_of(entry)
+    previous = current[:-1] + {"a": "b", "b": "a"}[current[-1]]
+    assert "deployment" not in nodes[nodes.index(entry) - 1].call("runner.rollback", name="app")
+    expect_version(nodes, entry, f"rollback-{step}", previous)
+    entry.cli("runner", "rollback", "app", binary=BINARY)
+    expect_version(nodes, entry, f"second-rollback-{step}", current)
+
+
+def apply_without_plan(nodes, entry, step):
+    """Without an old member, this file would get a plan."""
+    service = {"runner": "uncoded", "healthy_after": "1s", "command": f"echo {step}; exec sleep 6000"}
+    file = {"name": "uncoded", "runners": {"uncoded": {"env": {"STEP": step}}}, "services": {"uncoded": service}}
+    (entry.sandbox.path / "uncoded.yaml").write_text(json.dumps(file))
+    entry.cli("apply", "-f", "uncoded.yaml", binary=BINARY)
+    expect(entry.call("service.get", name="uncoded")["payload"], service["command"])
+    expect(entry.call("job.run", job=job(f"uncoded-{step}", "uncoded", "echo $STEP")), {"success": f"{step}\n"})
+    for node in (node for node in nodes if node.binary == BINARY):
+        expect(node.call("deployment.list"), [])
+
+
+def use_releases_beside_old_member(nodes, entry, step):
+    if all(node.binary == OLD_BINARY for node in nodes):
+        deploy_with_old_version(nodes, entry, step)
+    for node in {node.binary: node for node in nodes}.values():
+        expect_refused_code(node, BINARY, PREVIOUS_RELEASE if node.binary == BINARY else "upgrade")
+        if node.binary == BINARY:
+            expect_refused_code(node, OLD_BINARY, "upgrade")
+    apply_without_plan(nodes, entry, step)
+    roll_back_without_plan(nodes, entry, step)
+
+
+def use_releases_when_upgraded(nodes, entry, step):
+    """The old version's release still runs, and the first plan can be rolled back to it."""
+    stored = version_of(entry)
+    expect_refused_code(entry, OLD_BINARY, "upgrade")
+    expect_version(nodes, entry, f"stored-{step}", stored)
+    deploy(entry, step, BINARY)
+    expect_version(nodes, entry, f"app-{step}", step)
+    nodes[nodes.index(entry) - 1].cli("runner", "rollback", "app")
+    expect_version(nodes, entry, f"rollback-{step}", stored)
+    history = [(plan["kind"], plan["outcome"]) for plan in entry.call("deployment.list", runner="app")]
+    expect(history, [("rollback", "succeeded"), ("apply", "succeeded")])
 
 
 def use_background_processes(nodes, entry, step):
@@ -60,6 +121,7 @@ def use_array(nodes, entry, step):
 
 
 def use(nodes, entry, step):
-    use_releases(nodes, entry, step)
+    is_upgraded = all(node.binary == BINARY for node in nodes)
+    (use_releases_when_upgraded if is_upgraded else use_releases_beside_old_member)(nodes, entry, step)
     use_background_processes(nodes, entry, step)
     use_array(nodes, entry, step)

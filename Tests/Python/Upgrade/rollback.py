@@ -40,10 +40,10 @@ def beside_old_member(node):
 def read_alone(store):
     """The new version stores data with every old feature, and is killed. Both versions then open a copy of it.
 
-    They have no peer, which could replace what they fail to read.
+    They have no peer, which could replace what they fail to read. Only the releases come from the old version.
     """
     with Sandbox() as sandbox:
-        stored_data.record(BINARY, sandbox.path, store, beside_old_member)
+        stored_data.record(BINARY, sandbox.path, store, beside_old_member, deploying_binary=OLD_BINARY)
         stores = Stores(sandbox)
         old, new = (set(stored_data.reopened(each, sandbox.path, stores.new(store))) for each in (OLD_BINARY, BINARY))
         problems = [f"missing: {name}" for name in fields(recorded_facts(LAST_RELEASE, store)) - fields(old)]
