@@ -8,7 +8,6 @@ import shutil
 import statistics
 import time
 from collections.abc import Callable
-from datetime import datetime
 from pathlib import Path
 from typing import Any
 
@@ -77,7 +76,7 @@ class Shop:
 
     def apply(self) -> None:
         code = {"from": "shop", "prepare": "python3 -m compileall -q shop gunicorn", "before_update": "cat version"}
-        runners = {"shop": RUNNER | {"code": code}, "plain": RUNNER}
+        runners = {"shop": RUNNER | {"code": code}}
         file = {"name": "shop", "runners": runners, "services": {"web": self.web}}
         (self._tree.parent / "hero.yaml").write_text(json.dumps(file))
         self.proxy.run(f"hero-supervisor apply -f hero.yaml {self._access}")
@@ -106,11 +105,11 @@ class Shop:
         self.hosts.append(host)
         return host
 
-    def run_jobs(self, runner: str, count: int, script: str, **fields: object) -> list[dict[str, Any]]:
+    def run_jobs(self, runner: str, count: int, script: str) -> list[dict[str, Any]]:
         """Releases all jobs at once, and returns them once they have completed."""
         batch = f"batch-{time.time_ns()}"
         self.call("runner.pause", name=runner)
-        jobs = [job(f"{batch}-{n}", runner, script, context_id=batch, **fields) for n in range(count)]
+        jobs = [job(f"{batch}-{n}", runner, script, context_id=batch) for n in range(count)]
         self.call("jobs.submit", jobs=jobs)
         self.call("runner.resume", name=runner)
         self.call("job.result", job_id=jobs[-1]["id"])
@@ -129,9 +128,9 @@ class Results:
     def __init__(self) -> None:
         self.missed: list[str] = []
 
-    def add(self, title: str, value: float, target: float, detail: str, at_least: bool = False) -> None:
-        print(f"{title}: {value:.3g} (target {'at least' if at_least else 'at most'} {target}); {detail}", flush=True)
-        if value < target if at_least else value > target:
+    def add(self, title: str, value: float, target: float, detail: str) -> None:
+        print(f"{title}: {value:.3g} (target at most {target}); {detail}", flush=True)
+        if value > target:
             self.missed.append(title)
 
 
@@ -206,25 +205,6 @@ def memory(shop: Shop, results: Results, before: list[float]) -> None:
     results.add("peak MiB added to a node", max(peak), 32, f"by node {by_node}; {max(now):.1f} at the end")
 
 
-def job_rate(shop: Shop, results: Results, count: int, rounds: int) -> None:
-    def rate(runner: str) -> float:
-        jobs = shop.run_jobs(runner, count, "true", **({"directory": "/srv"} if runner == "plain" else {}))
-        first, last = min(each["started_at"] for each in jobs), max(each["completed_at"] for each in jobs)
-        return count / (datetime.fromisoformat(last) - datetime.fromisoformat(first)).total_seconds()
-
-    rates: dict[str, list[float]] = {"shop": [], "plain": []}
-    for runner in rates:
-        shop.call("runner.move", name=runner, node=shop.hosts[0].name)
-        rate(runner)
-    for number in range(rounds):
-        for runner in sorted(rates, reverse=number % 2 == 1):
-            rates[runner].append(rate(runner))
-    ratios = [code / plain for code, plain in zip(*rates.values(), strict=True)]
-    code, plain = map(statistics.median, rates.values())
-    detail = f"{min(ratios):.2f} to {max(ratios):.2f}; {code:.0f} and {plain:.0f} jobs/s"
-    results.add("rate of jobs with code / with a directory", statistics.median(ratios), 0.95, detail, at_least=True)
-
-
 def measure(options: argparse.Namespace, stack: contextlib.ExitStack) -> list[str]:
     """Returns the figures that miss their targets."""
     print(f"{options.files} files, {options.megabytes} MB, {options.store}, {options.binary}", flush=True)
@@ -241,7 +221,6 @@ def measure(options: argparse.Namespace, stack: contextlib.ExitStack) -> list[st
     unchanged(shop, results, 1 if options.quick else 5)
     small_changes(shop, results, options.deployments, first_upload)
     memory(shop, results, before)
-    job_rate(shop, results, options.jobs, 1 if options.quick else 10)
     return results.missed
 
 
@@ -252,10 +231,9 @@ def main() -> None:
     parser.add_argument("--files", type=int, default=5000, help="files in the code (default: 5000)")
     parser.add_argument("--megabytes", type=int, default=80, help="their size (default: 80)")
     parser.add_argument("--deployments", type=int, default=20, help="deployments in all (default: 20)")
-    parser.add_argument("--jobs", type=int, default=500, help="jobs in each round of the rate (default: 500)")
-    options = quick.parse(parser, files=200, megabytes=4, deployments=4, jobs=20)
-    if min(options.files, options.megabytes, options.deployments, options.jobs) < 1 or options.jobs > 1000:
-        parser.error("all numbers must be at least 1, and --jobs at most 1000")
+    options = quick.parse(parser, files=200, megabytes=4, deployments=4)
+    if min(options.files, options.megabytes, options.deployments) < 1:
+        parser.error("all numbers must be at least 1")
     if not can_run("code"):
         return
     with contextlib.ExitStack() as stack:

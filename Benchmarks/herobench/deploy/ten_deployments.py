@@ -111,7 +111,6 @@ class Shop:
         self._file["services"][WORKERS].pop("check", None)
         for section in "runners", "services":
             self._file[section] |= yaml.safe_load(in_directory(web))[section]
-        self._can_undo = "--undo-on-failure" in self.hosts[0].run("hero-supervisor apply --help")
         #: The version of each service that should serve.
         self._versions, self._latest = {WORKERS: "0", "web": "0"}, 0
         for host in self.hosts:
@@ -144,10 +143,9 @@ class Shop:
         if release.is_installed:
             self._install(release, version)
         versions = self._versions | {WORKERS: version} | ({"web": version} if release.updates_web else {})
-        begun, flag = time.monotonic(), "--undo-on-failure" if self._can_undo else ""
-        done = self.hosts[0].attempt(f"hero-supervisor apply -f - {flag}", self._definitions(versions))
-        if done.returncode and not self._can_undo:
-            self.hosts[0].attempt("hero-supervisor apply -f -", self._definitions(self._versions))
+        begun = time.monotonic()
+        # Only 0.6.0 needs the flag.
+        done = self.hosts[0].attempt("hero-supervisor apply -f - --undo-on-failure", self._definitions(versions))
         seconds = time.monotonic() - begun
         if release.is_good:
             self._versions = versions
