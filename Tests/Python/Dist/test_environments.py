@@ -16,6 +16,11 @@ from podman_checks import IMAGE, SERVER, STOPS
 NEWER_IMAGE = "localhost/newer:1"
 NAMES_IMAGE = f"--env=HERO_IMAGE={IMAGE}"
 AS_USER = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"]
+FIRST_ID = 3_000_000
+# Like a database's entrypoint, it gives a user private directories, and becomes that user.
+DROP = """
+    echo app:x:101:101::/:/bin/sh >>/etc/passwd; mkdir -m 700 /private private; chown 101:101 /private private
+    su app -c 'umask 077; touch /private/file; id -u >private/file'"""
 
 
 def blocks(path):
@@ -43,6 +48,13 @@ def make_image(archive, name=IMAGE, release="image"):
 def as_user(path, *command):
     """Returns a command that runs as the node's user, with the executor's HOME."""
     return [*AS_USER, "env", "-i", f"PATH={path}/bin:/usr/bin:/bin", f"HOME={path}/images", *command]
+
+
+def with_subordinate_ids(path, more="true"):
+    """Returns a command prefix under which the node's user has them. `more` changes other mounts."""
+    (path / "ids").write_text(f"nobody:{FIRST_ID}:65536\n")
+    script = f'mount --bind "$0" /etc/subuid; mount --bind "$0" /etc/subgid; {more}; exec "$@"'
+    return ["unshare", "--mount", "sh", "-ec", script, path / "ids"]
 
 
 @pytest.fixture(scope="module")
@@ -141,13 +153,77 @@ def test_the_code_home_is_the_only_store(node):
 
 def test_a_user_with_subordinate_ids_can_delete_the_code_home(node):
     path, home = node.sandbox.path, make_directory(node, "subordinate")
-    (path / "ids").write_text("nobody:3000000:65536\n")
-    script = 'mount --bind "$0" /etc/subuid; mount --bind "$0" /etc/subgid; exec "$@"'
     command = as_user(path, f"HERO_CODE_HOME={home}", "hero-container", "load", path / "image.tar")
-    run("unshare", "--mount", "sh", "-ec", script, path / "ids", *command)
+    run(*with_subordinate_ids(path), *command)
     assert run("find", home, "-path", "*/home/other/file")
     assert run("find", home, "!", "-user", "nobody", "-o", "!", "-group", "nogroup") == ""
     run(*AS_USER, "rm", "-rf", home / ".hero-container")
+
+
+@pytest.fixture(scope="module")
+def mapping_node(node):
+    """A second node, whose user has subordinate IDs."""
+    second = Node(node.sandbox, node.binary, "n2", json.loads(node.config.read_text()) | {"api": {}})
+    run("chown", "nobody:", second.config)
+    yield second.start([*with_subordinate_ids(node.sandbox.path), *AS_USER])
+    second.stop()
+
+
+def workspaces(node):
+    return [path for path in node.data.glob("work/*") if path.is_dir()]
+
+
+def test_subordinate_ids_let_a_container_change_users(mapping_node):
+    path, directory = mapping_node.sandbox.path, make_directory(mapping_node, "owners")
+    run_job(mapping_node, NAMES_IMAGE, "--artifact=private/file", f"set -e; chmod 755 .; {DROP}")
+    assert (path / "private/file").read_text() == "101\n"
+    run_job(mapping_node, NAMES_IMAGE, f"--directory={directory}", f"set -e; {DROP}")
+    assert (directory / "private/file").stat().st_uid == FIRST_ID + 100
+    wait_for(lambda: f"the end of {workspaces(mapping_node)}", lambda: not workspaces(mapping_node))
+
+
+def test_a_runners_image_gets_subordinate_ids_too(mapping_node):
+    path, project = mapping_node.sandbox.path, make_directory(mapping_node, "dropping")
+    code = {"from": ".", "executor": "container", "prepare": f"hero-container pull docker-archive:{path}/image.tar"}
+    runner = {"executors": ["container"], "code": code, "env": {"HERO_IMAGE": IMAGE}}
+    (project / "hero.yaml").write_text(json.dumps({"name": "dropping", "runners": {"dropping": runner}}))
+    mapping_node.cli("apply", "-f", project / "hero.yaml")
+    script = f"set -e; cd /tmp; chown 101 /etc/os-release; {DROP}; cat private/file"
+    assert mapping_node.cli("run", "--runner=dropping", "--executor=container", script).stdout == "101\n"
+
+
+def test_the_next_container_frees_the_files_of_a_killed_one_but_not_of_a_running_one(mapping_node):
+    node, script = mapping_node, f"chmod 755 .; {DROP}; trap '' TERM; sleep 600"
+    start(node, "dropped", script)
+    (workspace,) = workspaces(node)
+    run_job(node, NAMES_IMAGE, "true")
+    assert (workspace / "private").stat().st_uid == FIRST_ID + 100
+    node.call("job.stop", job_id="dropped")
+    wait_for("the node to give up", lambda: "cannot remove a workspace" in (node.sandbox.path / "n2.log").read_text())
+    # The node tries again when a job ends, but not more often than every ten seconds.
+    wait_for("the removal", lambda: run_job(node, NAMES_IMAGE, "sleep 1") == "" and not workspace.exists())
+
+
+def test_a_run_without_a_node_changes_no_owner(node):
+    path, directory = node.sandbox.path, make_directory(node, "by hand")
+    (directory / "script").write_text(f"set -e; {DROP}")
+    command = as_user(path, "hero-container", "run", "--image", IMAGE, "script")
+    run(*with_subordinate_ids(path), *command, cwd=directory)
+    assert sorted(os.listdir(directory)) == ["private", "script"]
+    assert (directory / "private").stat().st_uid == FIRST_ID + 100
+
+
+@pytest.mark.parametrize("obstacle", ["no-newuidmap", "no-new-privileges"])
+def test_subordinate_ids_that_cannot_be_mapped_leave_one_user(node, obstacle):
+    path, home = node.sandbox.path, make_directory(node, obstacle)
+    (home / "script").write_text("wc -l </proc/self/uid_map")
+    if obstacle == "no-newuidmap":
+        prefix = with_subordinate_ids(path, "mount --bind /dev/null /usr/bin/newuidmap")
+    else:
+        prefix = [*with_subordinate_ids(path), "setpriv", "--no-new-privs"]
+    program = [*prefix, *as_user(path, f"HOME={home}", "hero-container")]
+    run(*program, "load", path / "image.tar")
+    assert run(*program, "run", "--image", IMAGE, "script", cwd=home) == "1"
 
 
 def test_files_variables_and_status(node):
@@ -194,7 +270,8 @@ def test_variables_arrive_as_text(node):
     variables = {"DB_HOST": text, "image": "", "state": "-x", "TZ": "UTC0", "CONTAINERS_STORAGE_CONF": "/missing"}
     options = [f"--env={name}={value}" for name, value in variables.items()]
     script = "printf '%s|' " + " ".join(f'"${{{name}?}}"' for name in [*variables, "PATH", "HOME", "LANG", "1", "2"])
-    seen = run_job(node, NAMES_IMAGE, *options, f"--arg={text}", "--arg=--image", f"{script} >/dev/stdout")
+    options += [NAMES_IMAGE, f"--arg={text}", "--arg=--image"]
+    seen = node.cli("job", "run", "--runner=default", "--executor=container", *options, f"{script} >/dev/stdout").stdout
     assert seen.split("|")[:-1] == [*variables.values(), "/image:/bin", "/image", "image", text, "--image"]
 
 
