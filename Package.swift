@@ -212,7 +212,7 @@ let package = Package(
     .target(name: "Jobs", dependencies: ["Hosting"], swiftSettings: compact),
     // Attempts that run away from their owner, on peers and workers, and those that outlast a restart.
     .target(name: "Work", dependencies: ["Jobs"], swiftSettings: compact),
-    // Prepares runners' code, and takes deployments through their steps.
+    // Prepares runners' code, and carries out the plans of deployments.
     .target(name: "Deployments", dependencies: ["Work"], swiftSettings: cold),
     // Members, drains, decommissioning, exports, moves of the store, and disk space.
     .target(name: "Maintenance", dependencies: ["Work"], swiftSettings: cold),
@@ -224,7 +224,8 @@ let package = Package(
     .target(
       name: "Scheduling",
       dependencies: [
-        "Cluster", "EventLoop", "ExactText", "Gossip", "Registry", .product(name: "Logging", package: "swift-log"),
+        "Cluster", "EventLoop", "ExactText", "Gossip", "JSONRPC", "Registry",
+        .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: compact),
     // Re-exports the layers.
     .target(name: "Supervisor", dependencies: ["Scheduling"], swiftSettings: chained),

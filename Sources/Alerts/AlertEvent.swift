@@ -4,15 +4,17 @@ import JSONRPC
 import Registry
 import Webhooks
 
-/// A failed node, a failing schedule or a missed run, as this node sees it. Its message has no resolution.
+/// A failed node, a failing schedule, a missed run or the end of a deployment, as this node sees it. Its message has no resolution.
 struct AlertEvent: Sendable {
   let kind: Alert.Kind
-  /// The name of the schedule or node.
+  /// The name of the schedule or node, or the runner and id of a deployment.
   let subject: String
   /// Grows when it occurs again: a run's time or a member's incarnation. 0 for a failing schedule.
   let occurrence: Int64
   private let fields: JSONObject
   private var job: Job?
+  /// The runner of a deployment.
+  private var runner: RunnerName?
   /// Distinguishes the message's id, if the nodes share a value that does.
   private var stamp: String?
 
@@ -66,6 +68,27 @@ struct AlertEvent: Sendable {
     return nil
   }
 
+  /// Returns an event for each runner of the deployments that have ended lately. A new webhook is not told of others.
+  static func ends(of plans: [DeploymentPlan], at now: Timestamp) -> [AlertEvent] {
+    plans.flatMap { plan -> [AlertEvent] in
+      guard let outcome = plan.progress.finalOutcome, outcome != .withdrawn, let end = plan.progress.endedAt,
+        end.duration(to: now) < .seconds(600)
+      else { return [] }
+      return plan.parts.map { part in
+        // The first line has the cause, and the others a program's output.
+        let reason = plan.error(for: { $0 == part.runner })?.fields(separatedBy: "\n").first?.shortened(toBytes: 500)
+        let fields: JSONObject = [
+          "runner": .string(part.runner.rawValue), "deployment": .string(plan.id), "number": JSON(count: part.number),
+          "by": .string(plan.author.name), "commit": JSON(text: plan.terms.commit),
+          "release": JSON(text: part.after.isEmpty ? nil : part.after.id), "reason": JSON(text: reason),
+        ]
+        return AlertEvent(
+          kind: outcome == .succeeded ? .deploymentSucceeded : .deploymentFailed, subject: "\(part.runner):\(plan.id)",
+          occurrence: plan.startedAt.milliseconds, fields: fields, runner: part.runner, stamp: "\(part.number)")
+      }
+    }
+  }
+
   private static func reason(for outcome: FiringOutcome) -> String? {
     switch outcome {
     case .fired: nil
@@ -77,6 +100,7 @@ struct AlertEvent: Sendable {
 
   func concerns(_ hook: Webhook) -> Bool {
     guard hook.alerts.contains(kind) else { return false }
+    if let runner { return hook.filter.runners?.contains(runner) != false }
     guard let job else { return true }
     return hook.filter.runners?.contains(job.runner) != false && hook.filter.callerID?.isExactly(job.callerID) != false
   }
@@ -89,7 +113,8 @@ struct AlertEvent: Sendable {
     data["event"] = .string(kind.rawValue)
     data["at"] = .string("\(now)")
     data["reported_by"] = .string(node.rawValue)
-    data["url"] = .string(job == nil ? link.to("overview") : link.to("schedules", subject))
+    let page = runner.map { link.to("runners", $0.rawValue) }
+    data["url"] = .string(page ?? (job == nil ? link.to("overview") : link.to("schedules", subject)))
     let prefix = kind.rawValue.split(separator: ".").joined(separator: "_")
     return Alert(id: "\(prefix):\(subject):\(stamp ?? String(now.milliseconds))", data: .object(data))
   }

@@ -105,7 +105,7 @@ package actor AlertMonitor {
   private func events(among members: [Member]) async -> [AlertEvent] {
     let (problems, schedules) = (await registry.problems.commonProblems(among: members), records.schedules)
     return problems.compactMap { AlertEvent.derived(from: $0, members: members, schedules: schedules) }
-      + missedRuns.events(in: schedules)
+      + missedRuns.events(in: schedules) + AlertEvent.ends(of: registry.catalog.deployments.plans, at: .now)
   }
 
   /// Reads the leases in a task of its own, because alerts must not wait for the database.

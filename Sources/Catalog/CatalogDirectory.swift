@@ -26,14 +26,14 @@ public final class CatalogDirectory: Sendable {
   private let state = Mutex(State())
   /// The runners' services.
   package let services = ServiceDirectory()
-  package let templates = TemplateDirectory()
+  package let templates: TemplateDirectory
   package let deployments = DeploymentDirectory()
   private let storedDefaults = RecordCache<RunnerDefaults>(.runnerDefaults) { record in
     record.text.map { RunnerDefaults(RunnerOverrides(text: $0)) }
   }
 
   /// Creates an empty directory.
-  public init() {}
+  public init() { templates = TemplateDirectory(deployments) }
 
   /// The overrides of a runner; empty if it has none. The `RestoreHold` pauses every runner, and an unreadable
   /// release pauses its own.
@@ -59,7 +59,8 @@ public final class CatalogDirectory: Sendable {
 
   /// All code that runners and services use or could return to; `nil` if an unreadable record may name more.
   package var namedCode: [RunnerCode]? {
-    deployments.unreadable.isEmpty && !services.hasUnreadable ? [RunnerCode](of: deployments.all, services.all) : nil
+    guard deployments.unreadable.isEmpty, !services.hasUnreadable else { return nil }
+    return [RunnerCode](of: deployments.all, services.all, deployments.plans)
   }
 
   /// Whether the `RestoreHold` is in force.

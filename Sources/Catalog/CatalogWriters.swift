@@ -9,6 +9,7 @@ package struct CatalogWriters: Sendable {
   package let records: RecordWriter
   package let runners: RunnerWriter
   package let releases: ReleaseWriter
+  package let plans: PlanRecords
   package let runnerDefaults: RunnerDefaultsWriter
   package let schedules: ScheduleWriter
   package let secrets: SecretWriter
@@ -21,13 +22,21 @@ package struct CatalogWriters: Sendable {
     self.records = records
     tenures = TenureWriter(host: host, records: records, keys: keys)
     secrets = SecretWriter(host: host, records: records, vault: vault)
-    services = ServiceWriter(host: host, records: records)
-    releases = ReleaseWriter(host: host, services: services, secrets: secrets)
+    services = ServiceWriter(host: host, records: records, vault: vault)
+    plans = PlanRecords(host: host, records: records)
+    releases = ReleaseWriter(host: host, services: services, secrets: secrets, plans: plans)
     runners = RunnerWriter(host: host, records: records, secrets: secrets, releases: releases, tenures: tenures)
     runnerDefaults = RunnerDefaultsWriter(host: host, records: records)
     schedules = ScheduleWriter(host: host, records: records)
     templates = TemplateWriter(host: host, records: records, schedules: schedules, tenures: tenures)
     webhooks = WebhookWriter(host: host, records: records, vault: vault)
+  }
+
+  /// Returns writers that change nothing unless another record satisfies a condition.
+  func fenced(by subject: Record.Subject, _ holds: @escaping @Sendable (Record?) -> Bool) -> CatalogWriters {
+    var fenced = records
+    fenced.fence = (subject, holds)
+    return CatalogWriters(host: tenures.host, records: fenced, vault: secrets.vault, keys: tenures.keys)
   }
 
   /// The creation time that gives a new key its rights to these templates and runners.
@@ -86,17 +95,4 @@ extension CatalogHost {
   func requireReady() async throws(JSONRPCError) {
     if let reason = await unreadiness { throw .unavailable(reason, retryAfterMilliseconds: 500) }
   }
-}
-
-/// What a caller's key may change.
-package protocol CatalogAccess: Sendable {
-  var isAdmin: Bool { get }
-  /// When the key was created, if it is limited to some runners.
-  var limitedSince: Timestamp? { get }
-  var allowsAllRunners: Bool { get }
-  func allows(_ runner: RunnerName) -> Bool
-  func require(_ runner: RunnerName) throws(JSONRPCError)
-  func require(_ queue: QueueName) throws(JSONRPCError)
-  func require(_ job: Job) throws(JSONRPCError)
-  func requireAllCallers() throws(JSONRPCError)
 }

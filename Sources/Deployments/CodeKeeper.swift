@@ -8,8 +8,8 @@ package actor CodeKeeper: NodeActor {
   /// A tree that this node must have.
   private struct Need {
     let code: RunnerCode
-    /// Set if only an unfinished deployment needs it.
-    var token: String?
+    /// The id of the running plan that needs it.
+    var plan: String?
   }
 
   /// The tries to prepare one tree.
@@ -28,6 +28,10 @@ package actor CodeKeeper: NodeActor {
   /// The file sets that this node's own store has.
   private var copied: Set<String> = []
   private var isCopying = false
+  /// The trees whose files are getting the present time.
+  private var touching: Set<String> = []
+  /// The plan for which each ready tree was last checked for damage.
+  private var checked: [String: String] = [:]
 
   /// For how long a preparation waits for the store or a peer.
   private static let patience = Duration.seconds(60)
@@ -61,7 +65,9 @@ package actor CodeKeeper: NodeActor {
   private func reconcile(_ worker: ClusterWorker) async -> Bool {
     let onDisk = await trees.survey()
     guard core.lifecycle.phase == .open else { return true }
+    checked = checked.filter { onDisk.contains($0.key) }
     startBuilds(needs)
+    for deployment in local.catalog.deployments.all { refresh(deployment) }
     if let named = local.catalog.namedCode {
       for tree in onDisk.subtracting(keptTrees) { evict(tree) }
       copyFiles(of: named)
@@ -78,17 +84,19 @@ package actor CodeKeeper: NodeActor {
     let ofServices = local.catalog.services.all.flatMap {
       [$0.current.program.release, $0.previous?.program.release]
     }
-    return (local.catalog.deployments.all.flatMap(\.releases) + ofServices).compactMap { $0?.code?.tree }
+    let kept = (local.catalog.deployments.all.flatMap(\.releases) + ofServices).compactMap { $0?.code?.tree }
+    return kept + kept.compactMap(trees.layer(of:))
   }
 
-  /// A previous release is only kept. A node that never had it prepares it when a rollback asks for it.
+  /// A previous release is only kept. A node that never had it prepares it when a rollback or a step asks for it.
   private var needs: [String: Need] {
     let (deployments, directory) = (local.catalog.deployments.all, local.catalog.services)
     var all = deployments.compactMap { deployment -> Need? in
-      guard let next = deployment.next, next.step >= .preparing else { return nil }
-      return next.release.code.map { Need(code: $0, token: next.token) }
+      guard let next = deployment.next, ![.locked, .undoing, .halted].contains(next.stage) else { return nil }
+      return next.release.code.map { Need(code: $0, plan: next.plan) }
     }
     var releases = deployments.map(\.current)
+    releases += deployments.flatMap(\.releases).filter { $0.code.map { trees.isWanted($0.tree) } == true }
     for service in directory.all where service.shouldRun {
       let revisions = [service.current, directory.isSettled(service) ? nil : service.previous]
       releases += revisions.compactMap { $0?.program.release }
@@ -97,6 +105,44 @@ package actor CodeKeeper: NodeActor {
     if !local.catalog.isHeld { all += releases.compactMap(\.code).map { Need(code: $0) } }
     let wanted = all.filter { local.preparesCode(of: $0.code.runner) }
     return Dictionary(wanted.map { ($0.code.tree, $0) }) { first, _ in first }
+  }
+
+  // MARK: Returning to a tree
+
+  /// A tree that returns to use must look newer than the others, or caches and `collectstatic` would keep their files.
+  private func isOutdated(_ tree: String, of deployment: Deployment) -> Bool {
+    touching.contains(tree) || trees.isOlder(tree, thanAnyOf: deployment.releases.compactMap { $0.code?.tree })
+  }
+
+  private func refresh(_ deployment: Deployment) {
+    let plan = deployment.next.flatMap { $0.stage == .undoing ? nil : $0 }
+    guard plan?.stage != .halted, let tree = (plan?.release ?? deployment.current).code?.tree, trees.isReady(tree),
+      !touching.contains(tree)
+    else { return }
+    let needsCheck = plan != nil && checked[tree] != plan?.plan
+    // A step's older tree may have been prepared last.
+    let needsTimes = deployment.next != nil && isOutdated(tree, of: deployment)
+    guard needsCheck || needsTimes else { return }
+    touching.insert(tree)
+    core.tasks.start { await self.refresh(tree, checkingFor: needsCheck ? plan?.plan : nil, touches: needsTimes) }
+  }
+
+  private func refresh(_ tree: String, checkingFor plan: String?, touches: Bool) async {
+    if plan != nil { _ = await damaged(among: [tree]) }
+    if touches, trees.isReady(tree) { await trees.touch(tree) }
+    checked[tree] = plan ?? checked[tree]
+    touching.remove(tree)
+    trees.changes.signal()
+  }
+
+  /// Returns the damaged trees, which are then built again.
+  func damaged(among candidates: [String]) async -> [String] {
+    var found: [String] = []
+    for tree in candidates where await trees.discardIfDamaged(tree) {
+      core.logger.warning("a runner's code cannot be read any more; preparing it again", metadata: ["tree": "\(tree)"])
+      found.append(tree)
+    }
+    return found
   }
 
   // MARK: Preparing
@@ -112,7 +158,7 @@ package actor CodeKeeper: NodeActor {
     for (tree, need) in needs where !trees.isReady(tree) {
       var build = builds[tree] ?? Build(need: need)
       // A new `apply` deserves a new try, and must not be told of an old failure.
-      if need.token != nil, need.token != build.need.token {
+      if need.plan != nil, need.plan != build.need.plan {
         build = Build(need: need, task: build.task)
         trees.setFailure(nil, of: tree)
       }
@@ -136,6 +182,7 @@ package actor CodeKeeper: NodeActor {
         names in
         try await insisting { try await files.chunks(names, ofSet: code.files ?? "") }.map(\.bytes)
       }
+      checked[tree] = builds[tree]?.need.plan
       logger.info("prepared a runner's code", metadata: metadata)
     } catch  where !Task.isCancelled {
       logger.warning("cannot prepare a runner's code", metadata: metadata.merging(["reason": "\(error)"]) { $1 })
@@ -166,10 +213,8 @@ package actor CodeKeeper: NodeActor {
   /// With a store for each node, every node keeps the files, so that any survivor can pass them on.
   private func copyFiles(of named: [RunnerCode]) {
     copied.formIntersection(named.fileSets)
-    let uploading = local.catalog.deployments.all.compactMap { $0.next?.step == .uploading ? $0.next : nil }
     let missing = named.filter { code in
       code.files.map { !copied.contains($0) } == true && builds[code.tree]?.task == nil
-        && !uploading.contains { $0.release.code == code }
     }
     guard core.store.asEmbedded != nil, !missing.isEmpty, !exchange(&isCopying, with: true) else { return }
     core.tasks.start { await self.copy(missing) }
@@ -205,22 +250,32 @@ package actor CodeKeeper: NodeActor {
 
   // MARK: Reports
 
-  /// Reports how far this node is with a deployment's tree.
-  func progress(of runner: RunnerName, token: String) -> CodeProgress {
+  /// Reports how far this node is with a plan's tree.
+  func progress(of runner: RunnerName, in plan: String) -> CodeProgress {
     guard local.preparesCode(of: runner) else { return CodeProgress(node: node, state: .ineligible) }
-    guard let next = local.catalog.deployments[runner]?.next, next.token == token, let tree = next.release.code?.tree
+    let deployment = local.catalog.deployments[runner]
+    if let next = deployment?.next, next.plan == nil, deployment?.history.isEmpty == true,
+      local.catalog.deployments.plan(plan) == nil
+    {
+      // The caller has version 0.6.0.
+      return CodeProgress(node: node, state: .failed, error: "code can be deployed only once all nodes are upgraded")
+    }
+    guard let deployment, let next = deployment.next, next.plan == plan, let tree = next.release.code?.tree
     else { return CodeProgress(node: node, state: .waiting) }
-    if trees.isReady(tree) { return CodeProgress(node: node, state: .ready) }
-    guard let build = builds[tree], build.need.token == token else { return CodeProgress(node: node, state: .waiting) }
+    if trees.isReady(tree) {
+      return CodeProgress(
+        node: node, state: checked[tree] != plan || isOutdated(tree, of: deployment) ? .preparing : .ready)
+    }
+    guard let build = builds[tree], build.need.plan == plan else { return CodeProgress(node: node, state: .waiting) }
     if let error = trees.failure(of: tree) { return CodeProgress(node: node, state: .failed, error: error) }
     return CodeProgress(node: node, state: build.task == nil ? .waiting : .preparing)
   }
 
-  /// The failure of a deployment's tree is no problem: `apply` reports it, and the old release keeps serving.
+  /// The failure of a deployment's tree is no problem: its plan reports it, and the old release keeps serving.
   var problems: [Problem] {
     builds.compactMap { tree, build in
       let runner = build.need.code.runner
-      guard build.need.token == nil || local.catalog.deployments.current(of: runner).code?.tree == tree,
+      guard build.need.plan == nil || local.catalog.deployments.current(of: runner).code?.tree == tree,
         let lines = trees.failure(of: tree)?.fields(separatedBy: "\n")
       else { return nil }
       let reason = (lines.prefix(1) + lines.dropFirst().suffix(3)).joined(separator: "; ").shortened(toBytes: 600)

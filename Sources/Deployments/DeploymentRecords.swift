@@ -9,8 +9,6 @@ import Gossip
 package actor DeploymentRecords: NodeActor {
   package nonisolated let core: NodeCore
   private var keeper: RecordKeeper?
-  /// When each unfinished deployment was last asked about, or first seen here.
-  private var contacts: [RunnerName: ContinuousClock.Instant] = [:]
 
   /// Carries the body that a swap has found instead of the expected one.
   private struct Mismatch: Error { let body: [UInt8] }
@@ -28,7 +26,6 @@ package actor DeploymentRecords: NodeActor {
   func swap(of runner: RunnerName, _ expected: [UInt8], for new: [UInt8]) async throws(SupervisorError) -> [UInt8] {
     _ = try await local.runner(runner)
     guard let keeper else { throw .nodeUnavailable(node, "it keeps no records") }
-    contacts[runner] = .now
     if expected == new { return await body(of: runner) }
     let result: Result<Record?, Mismatch>
     do throws(RecordsUnwritable) {
@@ -43,25 +40,5 @@ package actor DeploymentRecords: NodeActor {
     }
     if case .failure(let mismatch) = result { return mismatch.body }
     return new
-  }
-
-  /// - Parameter known: the runners for which this problem is open, perhaps from a former owner.
-  func problems(known: Set<String>) -> [Problem] {
-    let unfinished = local.catalog.deployments.all.filter {
-      $0.next != nil && view.claim(of: $0.runner)?.ownerName == node
-    }
-    contacts = contacts.filter { name, _ in unfinished.contains { $0.runner == name } }
-    return unfinished.compactMap { deployment in
-      let runner = deployment.runner
-      guard let next = deployment.next else { return nil }
-      let patience = Duration.seconds(next.release.code?.timeoutSeconds ?? 0)
-      let contact = contacts[runner] ?? (known.contains(runner.rawValue) ? .now - patience : .now)
-      contacts[runner] = contact
-      guard contact + patience <= .now else { return nil }
-      return Problem(
-        .deploymentUnfinished, subject: runner.rawValue, runner: runner,
-        cause: "the deployment of release \(next.release.id) has stopped at the step \(next.step.name)",
-        remedy: "apply the file again, or end it with `runner rollback \(runner)`")
-    }
   }
 }

@@ -6,8 +6,10 @@ extension Calls {
   /// Asks a runner's owner to replace the body of its `Deployment` if that is still the first one, and returns the body
   /// afterwards. An empty one stands for no record.
   static let swapDeployment = Call<(RunnerName, WireBytes, WireBytes), WireBytes>("releases.swap")
-  /// The text is the token of a deployment.
+  /// The text is the id of a plan.
   static let codeProgress = Call<(RunnerName, String), CodeProgress>("releases.progress")
+  /// Returns those of the trees that were damaged, and are built again.
+  static let checkTrees = Call<[String], [String]>("releases.checkTrees")
   package static let hasTree = Call<String, Bool>("releases.hasTree")
 }
 
@@ -16,7 +18,8 @@ extension CallTable {
     serve(Calls.swapDeployment) { runner, expected, new in
       WireBytes(try await records.swap(of: runner, expected.bytes, for: new.bytes))
     }
-    serve(Calls.codeProgress) { runner, token in await code.progress(of: runner, token: token) }
+    serve(Calls.codeProgress) { runner, plan in await code.progress(of: runner, in: plan) }
+    serve(Calls.checkTrees) { trees in await code.damaged(among: trees) }
     serve(Calls.hasTree) { tree in code.local.trees.isReady(tree) }
   }
 }
@@ -29,13 +32,20 @@ package struct CodeProgress: Equatable, Sendable {
     case preparing, ready, failed
     /// It lacks the runner's labels.
     case ineligible
-    /// It is down or drained, and catches up later.
+    /// It is down, drained or behind, and catches up later.
     case absent
   }
 
   package let node: NodeName
   package let state: State
-  package var error: String?
+  package let error: String?
+
+  package init(node: NodeName, state: State, error: String? = nil) {
+    (self.node, self.state, self.error) = (node, state, error)
+  }
+
+  /// Whether a deployment waits for this node.
+  var counts: Bool { state != .absent && state != .ineligible }
 }
 
 extension CodeProgress: WireValue {

@@ -11,4 +11,13 @@ package enum TestDelays {
     #endif
     return seconds
   }
+
+  /// Returns the seconds for which a service's first new copy must last. Nearly every test of a service would wait for
+  /// them, so they have a variable of their own.
+  package static func trial(_ seconds: Int) -> Int {
+    #if DEBUG
+      if let given = getenv("HERO_TEST_TRIAL_SECONDS").flatMap({ Int(String(cString: $0)) }) { return given }
+    #endif
+    return capped(seconds)
+  }
 }

@@ -17,6 +17,8 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let lifelines = ClusterFeature(10, "the proof of a crash")
   /// Voters, their node leases, and the lists of each other's names.
   package static let majority = ClusterFeature(10, "acting with a majority")
+  /// The stored plans of deployments, their locks and history, and the fields `install` and `links` of code.
+  package static let deployments = ClusterFeature(10, "deploying code")
 }
 
 extension MemberProfile {

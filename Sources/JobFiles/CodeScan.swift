@@ -3,8 +3,20 @@ import Glibc
 
 /// Finds the files of a runner's code. It blocks.
 ///
-/// A link is sent with a copy of its target, so it may lead only to something that is sent anyway.
+/// A link to something that is sent comes with a copy of its target. Any other link travels as its text alone.
 package struct CodeScan {
+  package struct Outcome {
+    package var files: FileScan
+    /// The text of each link whose target is not among the files, by its path.
+    package let links: [ExactText: String]
+    /// The keys that were left out.
+    package let withheld: [String]
+    /// The tracked directories that `exclude` has dropped further down than its patterns are written.
+    package let droppedDeep: [String]
+    /// The code must not be sent while there are any.
+    package let refusals: [String]
+  }
+
   private struct Entry {
     /// Where it is in the code, and where its contents are. They differ behind a link.
     let path, source: String
@@ -15,25 +27,32 @@ package struct CodeScan {
   }
 
   private var filter: CodeFilter
-  private let limits: FileLimits
+  private var limits: FileLimits
   private var entries: [Entry] = []
+  private var links: [ExactText: String] = [:]
+  private var refusedLinks: [String] = []
   private var visits = 0
 
-  /// Returns the files, and the paths of the keys that were left out.
-  package static func run(_ filter: CodeFilter, limits: FileLimits) throws(FileError)
-    -> (files: FileScan, withheld: [String])
-  {
+  /// - Parameter installed: the patterns of `code.install.files`.
+  package static func run(_ filter: CodeFilter, installed: [String], limits: FileLimits) throws(FileError) -> Outcome {
     var walk = CodeScan(filter: filter, limits: limits)
-    _ = try walk.list("", as: "", in: CodeFilter.Scope(), ancestors: [])
-    try walk.checkSize()
-    var files = FileScan(limits: limits)
+    _ = try walk.list("", as: "", in: filter.rootScope, ancestors: [])
+    var doubts = walk.filter.doubts
+    doubts.links = walk.refusedLinks
+    if doubts.refusals.isEmpty { try walk.checkSize() } else { walk.limits = FileLimits.widest }
+    var files = FileScan(limits: walk.limits)
     for entry in walk.entries {
       let (location, label) = (filter.absolute(entry.source), entry.path)
       try files.add(code: entry.status, as: label, link: entry.link) { () throws(FileError) in
         try OpenFile(location, flags: OpenFile.locating | O_NOFOLLOW, label: label)
       }
     }
-    return (files, walk.filter.withheld.sorted().map(\.rawValue))
+    for pattern in installed where FileTree(files.files).selecting([pattern]).files.isEmpty {
+      doubts.add(.unmatchedInstall, pattern)
+    }
+    return Outcome(
+      files: files, links: walk.links, withheld: walk.filter.withheld.sorted().map(\.rawValue),
+      droppedDeep: walk.filter.droppedDeep.sorted().map(\.rawValue), refusals: doubts.refusals)
   }
 
   /// Returns whether the directory has a file. An empty one is left out, as in Git.
@@ -41,30 +60,53 @@ package struct CodeScan {
     throws(FileError) -> Bool
   {
     let count = entries.count
-    for name in try names(in: source) {
+    for name in try OpenFile.names(in: filter.absolute(source)) {
       visits += 1
       // Enough to name the largest parts of a tree that is far too large.
       if visits > 20 * max(limits.count, 10_000) {
         try checkSize()
+        if let first = filter.doubts.refusals.first { throw FileError(first) }
         throw FileError("the code has too many directories; leave some out with code.exclude")
       }
       let (child, target) = (Self.join(source, name), Self.join(path, name))
       let status = try status(of: child)
       guard let inner = try filter.admit(child, status, in: scope) else { continue }
       try RelativePath.check(target)
-      let isLink = status.st_mode & S_IFMT == S_IFLNK
-      let (entry, entryScope) =
-        isLink ? try follow(child, as: target) : (Entry(path: target, source: child, status: status, link: nil), inner)
-      guard entry.isDirectory else {
-        entries.append(entry)
+      if status.st_mode & S_IFMT == S_IFLNK {
+        try add(link: child, as: target, ancestors: ancestors + [source])
         continue
       }
-      if isLink, (ancestors + [source]).contains(where: { RelativePath.contains(entry.source, $0) }) {
-        throw Self.refusal(ofLink: child, "leads to a directory that contains it")
+      var hasFiles = true
+      if status.st_mode & S_IFMT == S_IFDIR {
+        hasFiles = try list(child, as: target, in: inner, ancestors: ancestors + [source])
       }
-      if try list(entry.source, as: target, in: entryScope, ancestors: ancestors + [source]) { entries.append(entry) }
+      if hasFiles { entries.append(Entry(path: target, source: child, status: status, link: nil)) }
     }
     return entries.count > count
+  }
+
+  private mutating func add(link: String, as path: String, ancestors: [String]) throws(FileError) {
+    let text = OpenFile.linkText(filter.absolute(link)) ?? ""
+    let staysInside = RelativePath.target(ofLink: link, text) != nil
+    let (entry, scope): (Entry, CodeFilter.Scope)
+    do throws(FileError) {
+      (entry, scope) = try follow(link, as: path)
+      if entry.isDirectory, ancestors.contains(where: { RelativePath.contains(entry.source, $0) }) {
+        throw Self.refusal(ofLink: link, "leads to a directory that contains it")
+      }
+    } catch {
+      // Behind another link, it was seen at its own place already.
+      guard link.isExactly(path) else { return }
+      if staysInside { links[ExactText(link)] = text } else { refusedLinks.append("\(error)") }
+      return
+    }
+    var hasFiles = true
+    if entry.isDirectory { hasFiles = try list(entry.source, as: path, in: scope, ancestors: ancestors) }
+    if hasFiles {
+      entries.append(entry)
+    } else if staysInside, link.isExactly(path) {
+      links[ExactText(link)] = text
+    }
   }
 
   private mutating func follow(_ link: String, as path: String) throws(FileError) -> (Entry, CodeFilter.Scope) {
@@ -75,7 +117,7 @@ package struct CodeScan {
     guard RelativePath.contains(filter.root, target) else { throw Self.refusal(ofLink: link, "leads out of the code") }
     let source = String(decoding: target.utf8.dropFirst(filter.root.utf8.count + 1), as: UTF8.self)
     if source.isEmpty { throw Self.refusal(ofLink: link, "leads to a directory that contains it") }
-    var scope = CodeFilter.Scope()
+    var scope = filter.rootScope
     for step in RelativePath.lineage(source).reversed() {
       guard let inner = try filter.admit(step.rawValue, status(of: step.rawValue), in: scope) else {
         throw Self.refusal(ofLink: link, "leads to \"\(source)\", which is left out")
@@ -114,21 +156,16 @@ package struct CodeScan {
     return status
   }
 
-  private func names(in directory: String) throws(FileError) -> [String] {
-    guard let stream = opendir(filter.absolute(directory)) else { throw .system("list", filter.absolute(directory)) }
-    defer { closedir(stream) }
-    var names: [String] = []
-    while let entry = readdir(stream) {
-      let start = UnsafeRawPointer(entry) + MemoryLayout<dirent>.offset(of: \.d_name)!
-      guard let name = String(validatingCString: start.assumingMemoryBound(to: CChar.self)) else {
-        throw FileError("a file name in \"\(filter.absolute(directory))\" is not UTF-8")
-      }
-      if name != ".", name != ".." { names.append(name) }
-    }
-    return names
-  }
-
   private static func join(_ directory: String, _ name: String) -> String {
     directory.isEmpty ? name : "\(directory)/\(name)"
+  }
+}
+
+extension FileLimits {
+  /// For a scan that nothing is uploaded from.
+  package static var widest: FileLimits {
+    var limits = FileLimits()
+    (limits.bytes, limits.count) = (1 << 40, 1_000_000)
+    return limits
   }
 }

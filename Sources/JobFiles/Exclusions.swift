@@ -3,6 +3,9 @@
 package struct Exclusions: Sendable {
   private var rules: [(pattern: PathPattern, needsDirectory: Bool)] = []
 
+  /// The patterns as they are written, from the top.
+  private var spellings: [PathPattern] = []
+
   var isEmpty: Bool { rules.isEmpty }
 
   package init() {}
@@ -16,7 +19,13 @@ package struct Exclusions: Sendable {
       let names = RelativePath.components(text)
       let isAnchored = names[0].isEmpty || names[0] == "."
       rules.append((PathPattern(isAnchored ? text : "**/\(text)"), names.last == ""))
+      spellings.append(PathPattern(text))
     }
+  }
+
+  /// Whether a pattern would match this path even if it applied only at the top.
+  func spells(_ path: String) -> Bool {
+    spellings.contains { $0.matches(PathPattern.names(path), includingHidden: true) }
   }
 
   func contains(_ path: String, isDirectory: @autoclosure () -> Bool) -> Bool {

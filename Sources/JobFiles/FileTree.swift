@@ -70,6 +70,18 @@ package struct FileTree: Sendable {
     return tree
   }
 
+  /// The files that match one of these patterns, or are inside a match. Links become copies.
+  package func selecting(_ texts: [String]) -> FileTree {
+    let patterns = texts.map { PathPattern($0) }
+    return FileTree(
+      files.filter { file in
+        let names = RelativePath.components(file.path)
+        return (1...names.count).contains { depth in
+          patterns.contains { $0.matches(Array(names[..<depth]), includingHidden: true) }
+        }
+      })
+  }
+
   /// Throws unless each file, link and link target matches one of these paths or patterns, or is inside a match.
   ///
   /// Many patterns over many files take long, so it runs on another thread and can be cancelled.

@@ -62,6 +62,11 @@ package final class FileWriter: @unchecked Sendable {
     }
   }
 
+  /// Creates links whose targets need not exist. It blocks.
+  package func makeLinks(_ links: [ExactText: String]) throws(FileError) {
+    for (path, text) in links { try makeLink(FileEntry(path: path.rawValue), text) }
+  }
+
   /// Creates something that patterns such as `*/stdout` match but that not even root can open: a socket without a
   /// server, or else a directory. It blocks.
   package func makeUnreadable(_ path: String) throws(FileError) {

@@ -40,6 +40,21 @@ package final class OpenFile: Sendable {
     return fstatat(descriptor, name, &status, AT_SYMLINK_NOFOLLOW) == 0 ? status.st_mode & S_IFMT : nil
   }
 
+  /// Lists a directory, without `.` and `..`.
+  package static func names(in directory: String) throws(FileError) -> [String] {
+    guard let stream = opendir(directory) else { throw .system("list", directory) }
+    defer { closedir(stream) }
+    var names: [String] = []
+    while let entry = readdir(stream) {
+      let start = UnsafeRawPointer(entry) + MemoryLayout<dirent>.offset(of: \.d_name)!
+      guard let name = String(validatingCString: start.assumingMemoryBound(to: CChar.self)) else {
+        throw FileError("a file name in \"\(directory)\" is not UTF-8")
+      }
+      if name != ".", name != ".." { names.append(name) }
+    }
+    return names
+  }
+
   /// Opens a directory, creating it and its parents if necessary.
   package static func makingDirectory(_ path: String) throws(FileError) -> OpenFile {
     let names = RelativePath.components(path)
@@ -70,7 +85,7 @@ package final class OpenFile: Sendable {
   var handle: String { "/proc/self/fd/\(descriptor)" }
 
   /// Where the file is now, with all links resolved.
-  func location() throws(FileError) -> String {
+  package func location() throws(FileError) -> String {
     var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
     let count = readlink(handle, &buffer, buffer.count)
     guard count > 0 else { throw .system("resolve", label) }

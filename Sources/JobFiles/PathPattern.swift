@@ -13,6 +13,9 @@ package struct PathPattern: Sendable {
 
   package static func hasWildcards(_ text: String) -> Bool { text.utf8.contains { "*?[".utf8.contains($0) } }
 
+  /// Whether a pattern names something below its directory.
+  package static func isInside(_ text: String) -> Bool { !names(text).isEmpty && !names(text).contains("..") }
+
   static func names(_ path: String) -> [String] { RelativePath.components(path).filter { !$0.isEmpty && $0 != "." } }
 
   func matches(_ names: [String], includingHidden: Bool = false) -> Bool {

@@ -76,7 +76,7 @@ package enum RelativePath {
   /// The path that a link with this text leads to; `nil` if it might leave the tree, or leads back to the link.
   ///
   /// A `..` is accepted only at the start, because after the name of another link it could lead anywhere.
-  static func target(ofLink path: String, _ text: String) -> String? {
+  package static func target(ofLink path: String, _ text: String) -> String? {
     guard !text.isEmpty, text.utf8.first != slash, text.utf8.count <= maximumBytes else { return nil }
     let (parents, steps) = (components(path).dropLast(), components(text).filter { !$0.isEmpty && $0 != "." })
     let levels = steps.prefix { $0 == ".." }.count

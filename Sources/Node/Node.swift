@@ -277,7 +277,7 @@ package actor Node {
         await registry.services.startServices(
           logs: ServiceLogs(directory: "\(configuration.dataDirectory)/services", loop: loop), records: records.keeper,
           workerAccess: workers)
-        await registry.releases.start()
+        await registry.releases.start(writers: api.writers)
         if let handover = handover.take() {
           if handover.mustStop { stopRequests += 1 }
           await restart.finish(server, hadPeers: handover.work.hasPeers)

@@ -28,6 +28,7 @@ struct RecordUpkeep {
   mutating func tidy(presence: [MemberName: Bool]?) async throws(RecordsUnwritable) {
     await keeper.expireIfCrowded()
     try await keeper.compact(.runNote)
+    try await keeper.compact(.plan)
     guard let presence else { return }
     // The labels and resources of former members, and the tombstones of those that have returned.
     let current = [RecordKind.labels, .nodeResources].flatMap(await keeper.map.all).filter {

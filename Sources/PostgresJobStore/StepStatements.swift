@@ -206,8 +206,8 @@ struct StepStatements {
     ]
   }
 
-  /// Enqueues finished jobs at the back of the queue and clears the last attempt's result and output.
-  /// An `x.timeout` above 0 changes the job as `Job.retried` does.
+  /// Enqueues finished jobs at the back of the queue and clears the last attempt's result and output, and a step's
+  /// release. An `x.timeout` above 0 changes the job as `Job.retried` does.
   private var retry: Statement {
     Statement(
       name: "retry",
@@ -216,8 +216,9 @@ struct StepStatements {
           started_at = NULL, completed_at = NULL, result = NULL, stdout = NULL, stderr = NULL, stdout_dropped = NULL,
           stderr_dropped = NULL, lease = NULL, unmet = NULL, history = \(history("j.attempt")),
           timeout = CASE WHEN x.timeout > 0 THEN x.timeout ELSE j.timeout END,
-          options = CASE WHEN x.timeout = 0 OR j.options ~ '(^| )submitted_timeout=' THEN j.options
-            ELSE concat_ws(' ', j.options, 'submitted_timeout=' || CAST(j.timeout AS TEXT)) END
+          options = NULLIF(btrim(concat_ws(' ', regexp_replace(j.options, '(^| )release=[^ ]*', ''),
+            CASE WHEN x.timeout > 0 AND COALESCE(j.options, '') !~ '(^| )submitted_timeout='
+              THEN 'submitted_timeout=' || CAST(j.timeout AS TEXT) END)), '')
         FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::text[], $7::float8[])
           AS x(id, step, at, place, events, timeout)
         WHERE \(Self.jobOfStep) AND \(SQL.status) IN (3, 4, 5) AND \(mayQueue("j.runner")) RETURNING \(JobColumns.all)

@@ -21,6 +21,7 @@ extension Backlog {
     var closesRun: Bool { timing.value?.closesRun ?? false }
     var priority: Int { timing.value?.priority ?? 0 }
     package var shape: JobShape? { timing.value?.shape }
+    package var release: String? { timing.value?.release.value }
     var head: Head { Head(lane: Lane(self), position: position) }
     var needs: Needs { Needs(executor: executor, features: timing.value?.features ?? [], shape: shape, of: runner) }
     /// The jobs that must end before this one may start.

@@ -154,7 +154,7 @@ public actor RunnerRegistry {
     clusterWorker = ClusterWorker(
       local, view: view, peers: peers, holder: leaseCalls, spool: spool, received: received,
       lifecycle: context.lifecycle, on: context.loop)
-    releases = ReleaseControl(core, router, deployments, code, clusterWorker, submissions, self.jobs)
+    releases = ReleaseControl(core, router, deployments, code, clusterWorker, lists)
     problems = ProblemMonitor(
       core, router, reported, membership, context.schedules, jobs.reasons, localLeases, spool,
       parts: [hosting.health, releases, core.serviceKeeper, OutdatedMembers(core, ownership)])
@@ -250,6 +250,7 @@ public actor RunnerRegistry {
     let deadline = ContinuousClock.now + time
     let wasOpen = context.lifecycle.phase == .open
     await local.leave()
+    await releases.finishMigrations(by: deadline)
     await view.cluster?.majorityKeeper?.beginStop()
     view.changed()
     // A store outage may last long, so pending writes get only a little longer than the jobs.

@@ -11,11 +11,7 @@ extension LocalNode {
 
   /// Whether this node must leave a runner's jobs to others, because it has not prepared the current release.
   package nonisolated func lacksCode(of runner: RunnerName) -> Bool {
-    guard let deployment = catalog.deployments[runner], let code = deployment.current.code, !trees.isReady(code.tree)
-    else { return false }
-    // If no node can prepare the current release any more, the migration of its repair must still start.
-    guard let next = deployment.next, next.step == .migrating, let repair = next.release.code else { return true }
-    return trees.failure(of: code.tree) == nil || !trees.isReady(repair.tree)
+    catalog.deployments[runner]?.current.code.map { !trees.isReady($0.tree) } ?? false
   }
 
   package nonisolated var unpreparedRunners: [RunnerName] {

@@ -13,6 +13,8 @@ package final class NodeExecution: Sendable {
   package let settings: JobSettings
   /// The jobs of other owners that this node has ordered, and whose outcomes it has not delivered yet.
   package let peerJobs = Atomic(0)
+  /// The migrations that run here, or whose outcomes are being recorded.
+  package let migrations = Atomic(0)
   private let ownOutbox = Mutex<(any ResultOutbox)?>(nil)
   private let tasks: BackgroundTasks
   private let loop: EventLoop

@@ -39,7 +39,7 @@ struct PendingStep: QueuedStep {
     case (_, nil): throw .notFound(id)
     case (.transition(let step), .some(let record)):
       var next = try step.apply(to: record)
-      if let seconds = ending?.nextTimeout { next.fields.job = record.job.retried(timeoutSeconds: seconds) }
+      if let seconds = ending?.nextTimeout { next.fields.job = next.job.retried(timeoutSeconds: seconds) }
       return next
     case (.delete, .some(let record)):
       if record.status == .running { throw .wrongState(id, .running) }
@@ -82,8 +82,8 @@ struct JobChange: Sendable {
   var isTransferred = false
   /// Whether a finished job is retried, so that its last attempt's output must move to the table `pieces`.
   var movesOutput = false
-  /// Whether a retry has changed the job's timeout.
-  var changesTimeout = false
+  /// A retry may change the timeout and the options.
+  var isRetried = false
 
   /// Records a step's events. Call it after applying the step to `record`.
   fileprivate mutating func addEvents(of step: PendingStep, at node: NodeName) {
@@ -98,8 +98,7 @@ struct JobChange: Sendable {
       events.append(
         JobEvent(.moved, at: .now, node: node, attempt: incoming.record.attempt, reason: "from \(incoming.giver)"))
     case .transition(let transition):
-      if case .retry = transition { movesOutput = true }
-      if step.ending?.nextTimeout != nil { changesTimeout = true }
+      if case .retry = transition { (movesOutput, isRetried) = (true, true) }
       if var event = JobEvent(transition, attempt: record?.attempt ?? 0, at: node, by: step.who) {
         event.add(step.ending)
         events.append(event)
@@ -251,7 +250,7 @@ struct Commit: Sendable {
       let history = change.transferredHistory + newRowLines
       if change.exists && !change.replaces {
         try statements.update.run(JobRow.updateValues(record, history: history, at: time))
-        if change.changesTimeout {
+        if change.isRetried {
           let values: [BoundValue] = [.real(record.job.timeoutSeconds), .text(record.job.options?.text)]
           try database.run("UPDATE jobs SET timeout = ?, options = ? WHERE id = ?", values + id)
         }

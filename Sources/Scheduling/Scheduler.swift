@@ -2,6 +2,7 @@ import Cluster
 import EventLoop
 import ExactText
 import Gossip
+import JSONRPC
 import Logging
 
 /// Creates the jobs of the schedules whose runner this node owns.
@@ -310,7 +311,8 @@ public actor Scheduler {
     let run: TemplateRun
     do { run = try await schedule.run(at: time, of: registry.catalog.templates) } catch {
       // `apply` writes a template shortly before its schedules. `ScheduleMonitor` reports a lasting mismatch.
-      guard registry.scheduleTime - time < Self.mismatchSeconds else { return .refused }
+      let isBeingDeployed = error.code == ErrorCode.unavailable
+      guard isBeingDeployed || registry.scheduleTime - time < Self.mismatchSeconds else { return .refused }
       throw SupervisorError.nodeUnavailable(nil, CatalogWriters.reason(for: error))
     }
     do throws(SupervisorError) {

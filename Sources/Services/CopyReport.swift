@@ -40,13 +40,14 @@ package struct CopyReport: Hashable, Sendable {
   private static let mostShortRuns = 3
 
   /// - Parameter mustLast: whether the copy works only once a single process has run for `healthyAfter`.
-  mutating func setHealth(from status: CopyStatus, healthyAfter: Duration, mustLast: Bool) {
+  mutating func setHealth(from status: CopyStatus, healthyAfter: Duration, trial: Duration = .zero, mustLast: Bool) {
     let hasLasted = status.longestRun >= healthyAfter
     (restarts, failures, lastError) = (status.restarts, status.totalFailures, status.lastError)
     healthySeconds = (status.healthySince?.duration(to: .now) ?? .zero) / Duration.seconds(1)
     hasCrashed = status.hasCrashed
     isRecycling = status.state == .starting && status.healthySince != nil
-    isFailing = status.isCrashLooping || (status.failures > 0 && !(status.wasHealthy && hasLasted))
+    isFailing =
+      status.isCrashLooping || (status.failures > 0 && !(status.wasHealthy && hasLasted && status.longestRun >= trial))
     guard mustLast, !hasLasted else { return }
     healthySeconds = min(healthySeconds, (status.uptime ?? .zero) / Duration.seconds(1))
     guard restarts >= Self.mostShortRuns, !isFailing else { return }

@@ -12,11 +12,14 @@ extension LocalService {
       var report = CopyReport(service: service.name, node: node, replica: number, revisionID: revision.id)
       // A rollback gives an earlier revision a new number.
       report.revisionNumber = revision.id == service.current.id ? service.current.number : revision.number
-      report.state = replica.isStopping ? .stopping : status.state
+      let isUnprepared = status.uptime == nil ? await replica.copy.awaitsCode : false
+      report.state = replica.isStopping ? .stopping : isUnprepared ? .preparing : status.state
       report.uptimeSeconds = status.uptime.map { $0 / Duration.seconds(1) }
       if !replica.isStopping {
         let isOnTrial = replica.mustLast && !records.directory.isSettled(service)
-        report.setHealth(from: status, healthyAfter: service.healthyAfter, mustLast: isOnTrial)
+        let trial = Duration.seconds(
+          revision.id == service.current.id ? records.directory.trialSeconds(of: service) : 0)
+        report.setHealth(from: status, healthyAfter: service.healthyAfter, trial: trial, mustLast: isOnTrial)
         if let resources = replica.resources, resources.isWaiting {
           (report.isFailing, report.lastError) = (!resources.couldFit, reason(forWaiting: resources))
         }
@@ -68,10 +71,15 @@ extension LocalService {
 
   /// The delay, if it needs an operator.
   /// - Parameter isKnown: whether it was a problem before this node restarted, and so needs no further patience.
-  func lastingDelay(isKnown: Bool) -> String? {
+  func lastingDelay(isKnown: Bool) async -> String? {
     if let permitDelay { return permitDelay.reason }
     if let hopeless = replicas.values.compactMap(\.resources).first(where: { $0.isWaiting && !$0.couldFit }) {
       return reason(forWaiting: hopeless)
+    }
+    for replica in replicas.values where isKnown || replica.createdAt + Self.longestWait <= .now {
+      if await replica.copy.awaitsCode, await replica.copy.status.uptime == nil {
+        return "\(node) is still preparing its code"
+      }
     }
     let time = oldestWait?.waitingTime ?? (replacement?.obstacle?.since ?? deferredSince)?.duration(to: .now) ?? .zero
     return (isKnown || time >= Self.longestWait) && obstructedRevision != service.current.id ? waitingReason : nil

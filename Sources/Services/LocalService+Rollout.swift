@@ -32,6 +32,15 @@ extension LocalService {
     isRolling = false
   }
 
+  /// Ends the trial of a revision that has replaced no copy, and so has no rolling change that would settle it.
+  func concludeTrial() async {
+    let seconds = records.directory.trialSeconds(of: service)
+    guard seconds > 0, service.previous == nil, count > 0,
+      await reports().contains(where: { $0.revisionID == service.current.id && $0.healthySeconds >= seconds })
+    else { return }
+    await records.settle(service)
+  }
+
   private func takeStep() async {
     let service = self.service
     let wasHalted = await records.rollout(of: service).halt != nil
@@ -69,7 +78,8 @@ extension LocalService {
     let awaitsCode = await factory.copy(number, of: service, revision.program, isExclusive: false, logger: logger)
       .awaitsCode
     // A node that has missed a whole deployment must not serve the old code while it prepares the new.
-    let obstacle = awaitsCode && !canHalt ? nil : await obstacle(toReplacing: number, with: service)
+    let isUnprepared = await replicas[number]?.copy.awaitsCode == true
+    let obstacle = awaitsCode && (!canHalt || isUnprepared) ? nil : await obstacle(toReplacing: number, with: service)
     let status = await replicas[number]?.copy.status
     guard isCurrent(service), let old = replicas[number], !old.isStopping else { return abandonReplacement() }
     if replacement?.replica != number || replacement?.revisionID != revision.id {

@@ -15,6 +15,7 @@ actor LocalService {
     var mustLast = false
     /// How long its first process must run to show that the program is long-running, if it has replaced no copy.
     var timeToProve = Duration.zero
+    let createdAt = ContinuousClock.now
     var isStopping = false
     var isKilled = false
     /// What a rolling change starts once the copy has stopped.

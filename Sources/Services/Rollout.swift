@@ -16,13 +16,20 @@ struct Rollout {
   var previous: Int?
   var halt: RolloutHalt?
   var healthyAfterSeconds = 0.0
+  /// How long the first new copy must work, since a bad version often crashes only after its start.
+  var trialSeconds = 0.0
 
   /// How long a new copy that has already failed must be healthy to count as working.
   private static let probationSeconds = 10.0
 
   /// - Parameter isComplete: whether all live nodes have reported their copies.
   func step(at node: NodeName, copies: [CopyReport], isComplete: Bool) -> Step {
-    let copies = copies.sorted(by: CopyReport.isOrdered)
+    // A copy whose node is still preparing code serves nobody, so it is replaced out of turn and holds nothing up.
+    let unprepared = copies.filter { $0.state == .preparing }
+    if halt == nil, let own = unprepared.first(where: { $0.node == node && $0.revisionID != target }) {
+      return .replace(replica: own.replica)
+    }
+    let copies = copies.filter { $0.state != .preparing }.sorted(by: CopyReport.isOrdered)
     let replaced = copies.filter { $0.revisionID == target }
     if let halt {
       let culprit = replaced.first { $0.node == halt.node && $0.replica == halt.replica }
@@ -32,7 +39,8 @@ struct Rollout {
     if previous != nil, let bad = unproven.first(where: { $0.node == node && ($0.isFailing || $0.failures > 0) }) {
       return .halt(RolloutHalt(at: bad))
     }
-    guard unproven.isEmpty, isComplete else { return .wait }
+    let isOnTrial = !replaced.isEmpty && replaced.allSatisfy { $0.healthySeconds < trialSeconds }
+    guard unproven.isEmpty, !isOnTrial, isComplete else { return .wait }
     guard let next = copies.filter({ $0.revisionID != target }).min(by: { rank($0) < rank($1) }) else {
       return previous != nil && copies.first?.node == node ? .settle : .wait
     }

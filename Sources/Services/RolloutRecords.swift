@@ -18,6 +18,7 @@ struct RolloutRecords: Sendable {
     guard !directory.isSettled(service) else { return rollout }
     let record = await keeper.record(.haltedRollout, service.name.rawValue)
     let halt = record.flatMap { try? RolloutHalt(wireBytes: $0.body) }
+    rollout.trialSeconds = directory.trialSeconds(of: service)
     rollout.previous = service.previous?.id
     rollout.halt = halt?.revisionID == service.current.id ? halt : nil
     return rollout

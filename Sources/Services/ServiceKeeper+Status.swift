@@ -70,7 +70,7 @@ extension ServiceKeeper {
     let ownership = view.ownership
     var facts = ServiceStatus.Circumstances(
       sites: sites(of: service), isSettled: directory.isSettled(service), halt: halt, delay: delay, hints: hints)
-    facts.warnings = warnings.sorted()
+    (facts.warnings, facts.trialSeconds) = (warnings.sorted(), directory.trialSeconds(of: service))
     facts.drained = Set(copies.map(\.node).filter { !ownership.takesRunners($0.member) })
     if ownership.members.count > 1 { facts.site = directory.site(of: service) }
     // A drained member records no site for a running service that gains a directory.

@@ -136,6 +136,7 @@ package actor ServiceKeeper {
   /// It may wait for peers and disks, which must not delay starts and stops.
   private func review(_ records: RolloutRecords) async {
     await reviewPlacements(records)
+    for copies in kept.values { await copies.concludeTrial() }
     isReviewing = false
   }
 

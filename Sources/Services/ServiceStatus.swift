@@ -1,7 +1,7 @@
 /// A service and its copies on the nodes that responded.
 package struct ServiceStatus: Sendable {
   package enum State: String, Sendable {
-    /// Every copy is healthy and has the current revision.
+    /// Every copy is healthy and has the current revision, except on nodes that are still preparing its code.
     case running
     case starting
     case updating
@@ -28,6 +28,8 @@ package struct ServiceStatus: Sendable {
   /// The jobs and services, of any runner, that hold the resources which `reason` says it waits for.
   package private(set) var holders: String?
 
+  private let trialSeconds: Double
+
   /// How long a client or a rolling change watches a new copy at most.
   static let longestWatchSeconds = 30.0
 
@@ -35,6 +37,7 @@ package struct ServiceStatus: Sendable {
   struct Circumstances {
     var sites: ServiceSites
     var isSettled: Bool
+    var trialSeconds = 0.0
     var halt: RolloutHalt?
     var delay: NodeCopies.Delay?
     var hints: [ServiceHints] = []
@@ -51,15 +54,20 @@ package struct ServiceStatus: Sendable {
   /// How many copies are healthy and have the current revision.
   package var ready: Int { copies.count { $0.revisionID == service.current.id && $0.isUp } }
 
-  /// Whether all copies have been healthy for `healthy_after`, or for as long as a client watches them.
+  /// Whether all copies have been healthy for `healthy_after`, or for as long as a client watches them, and one has passed
+  /// the revision's trial.
   package var isProven: Bool {
-    copies.allSatisfy { $0.healthySeconds >= min(service.healthyAfterSeconds, Self.longestWatchSeconds) }
+    let prepared = copies.filter { $0.state != .preparing }
+    return prepared.allSatisfy { $0.healthySeconds >= min(service.healthyAfterSeconds, Self.longestWatchSeconds) }
+      && (prepared.isEmpty || prepared.contains { $0.healthySeconds >= trialSeconds })
   }
+
+  package var hasWorkingCopy: Bool { copies.contains { $0.isUp && !$0.isFailing } }
 
   init(_ service: Service, copies: [CopyReport], unreachable: [NodeName], _ facts: Circumstances) {
     self.service = service
     self.copies = copies.sorted(by: CopyReport.isOrdered)
-    self.unreachable = unreachable
+    (self.unreachable, trialSeconds) = (unreachable, facts.trialSeconds)
     warnings =
       Self.warnings(about: service, copies: self.copies, site: facts.site) + facts.hints.compactMap(\.warning)
       + facts.warnings
@@ -80,7 +88,8 @@ package struct ServiceStatus: Sendable {
     } else if current.count < copies.count {
       (state, reason) = (.updating, facts.delay?.reason)
     } else {
-      let isComplete = copies.count == desired && copies.allSatisfy(\.isUp) && !facts.awaitsSite
+      let areUp = copies.contains(where: \.isUp) && copies.allSatisfy { $0.isUp || $0.state == .preparing }
+      let isComplete = copies.count == desired && areUp && !facts.awaitsSite
       (state, reason) = (isComplete ? .running : .starting, facts.delay?.reason)
     }
     if reason != nil, state == .starting || state == .updating { holders = facts.hints.compactMap(\.holders).first }

@@ -23,6 +23,8 @@ public final class APICall: Sendable {
   let subscriptions: Subscriptions.Opener?
   /// The request's trace context, inherited by the jobs that it creates.
   let trace: TraceContext?
+  /// The release of the deployed program that calls.
+  let release: String?
   /// Reports when an HTTP client closes or half-closes its connection. A closed WebSocket cancels its calls instead.
   let hangUp: HangUp?
 
@@ -44,6 +46,7 @@ public final class APICall: Sendable {
     subscriptions = nil
     hangUp = request.hangUp
     trace = request.headers["traceparent"].flatMap { TraceContext($0) }
+    release = request.headers["hero-release"]
   }
 
   /// Creates the context of a WebSocket message.
@@ -58,6 +61,7 @@ public final class APICall: Sendable {
     self.capacity = capacity
     self.subscriptions = subscriptions
     trace = nil
+    release = opening.headers["hero-release"]
     hangUp = nil
   }
 

@@ -78,9 +78,11 @@ extension SupervisorAPI {
   /// Runs `body` on behalf of the caller's key, so that job events record who caused them. The key's name travels in
   /// the task-local `ClusterSystem.origin`.
   func attributed<Value>(to grant: Grant, _ body: () async -> Value) async -> Value {
-    let name = grant.label.map { audit?.name(of: $0) ?? "a key" } ?? "no key"
-    return await ClusterSystem.$origin.withValue(name) { await body() }
+    await ClusterSystem.$origin.withValue(name(of: grant)) { await body() }
   }
+
+  /// The key, as the audit log names it.
+  func name(of grant: Grant) -> String { grant.label.map { audit?.name(of: $0) ?? "a key" } ?? "no key" }
 
   /// Like `attributed`, but also converts a domain error to a JSON-RPC error.
   func changing<Value>(

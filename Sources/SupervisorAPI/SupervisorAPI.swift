@@ -25,7 +25,7 @@ public struct SupervisorAPI: Sendable {
   package var storeMover: (any StoreMover)?
   package let waits: JobWaits
   let unrecordedStops = UnrecordedStops()
-  var writers: CatalogWriters {
+  package var writers: CatalogWriters {
     CatalogWriters(host: registry, records: RecordWriter(records), vault: secrets, keys: authenticator.created)
   }
 

@@ -1,4 +1,5 @@
 import EventLoop
+import Glibc
 import Synchronization
 import TLS
 
@@ -59,6 +60,11 @@ actor NodeTransport {
   private var responders: Set<Endpoint> = []
   private var isClosed = false
   private let onNotice: @Sendable (ClientNotice) -> Void
+
+  /// The release of a deployed program. A node keeps its tasks from the workers of an older one.
+  private static let release = getenv("HERO_RELEASE").map { String(cString: $0) }.flatMap {
+    (1...64).contains($0.utf8.count) && $0.allSatisfy(\.isHexDigit) ? $0 : nil
+  }
 
   init(
     endpoints: [Endpoint], secret: String?, traceparent: String?, tls: TLSContext?, loop: EventLoop,
@@ -381,6 +387,7 @@ actor NodeTransport {
     }
     if let secret { head += "Authorization: Bearer \(secret)\r\n" }
     if let traceparent { head += "traceparent: \(traceparent)\r\n" }
+    if let release = Self.release { head += "Hero-Release: \(release)\r\n" }
     if request.wantsProgress { head += "Hero-Progress: 1\r\n" }
     head += "Accept: application/json\r\n\r\n"
     return Array(head.utf8) + request.body

@@ -27,6 +27,8 @@ package struct CommandFailure: Error, Equatable {
   package var code: Int?
   /// The job that the error names, which may be another than the call's.
   package var job: String?
+  /// Describes the deployment after whose end the call may succeed.
+  package var runningDeployment: String?
   /// Whether no node accepted a connection, so that the call was never sent.
   package var isUnsent = false
 

@@ -1,11 +1,13 @@
 import JSONRPC
 
-/// A webhook message about a schedule, a node or a problem.
+/// A webhook message about a schedule, a node, a deployment or a problem.
 package struct Alert: Sendable {
   package enum Kind: String, Sendable, CaseIterable {
     case scheduleMissed = "schedule.missed"
     case scheduleFailing = "schedule.failing"
     case nodeFailed = "node.failed"
+    case deploymentSucceeded = "deployment.succeeded"
+    case deploymentFailed = "deployment.failed"
     case problemOpened = "problem.opened"
     case problemResolved = "problem.resolved"
   }

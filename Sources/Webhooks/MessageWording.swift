@@ -31,6 +31,8 @@ struct MessageWording {
     case .scheduleMissed: "Schedule \(field("schedule")) missed \(missedRuns)"
     case .scheduleFailing: "Schedule \(field("schedule")) is failing"
     case .nodeFailed: "Node \(field("node")) failed (reported by \(field("reported_by")))"
+    case .deploymentSucceeded: "\(deployment) succeeded\(origin)"
+    case .deploymentFailed: "\(deployment) failed\(origin)"
     case .problemOpened: "Problem with \(field("subject")) (\(problem), reported by \(field("reported_by")))"
     case .problemResolved: "Resolved: problem with \(field("subject")) (\(problem), since \(field("since")))"
     case nil: "Job \(field("job")) \(ending) (runner \(field("runner"))\(place))"
@@ -38,6 +40,8 @@ struct MessageWording {
   }
 
   private var kind: Alert.Kind? { Alert.Kind(rawValue: field("event")) }
+  private var deployment: String { "Deployment \(data["number"]?.integerValue ?? 0) of \(field("runner"))" }
+  private var origin: String { " (by \(field("by"))\(field("commit").isEmpty ? "" : ", commit \(field("commit"))"))" }
   private var problem: String { field("kind").split(separator: "_").joined(separator: " ") }
 
   /// The step at which a run failed. The message of a job that was not run does not repeat that step's error.

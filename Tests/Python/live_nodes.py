@@ -22,6 +22,8 @@ PATIENCE = float(os.environ.get("HERO_TEST_PATIENCE", 120))
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("HERO_", "PG"))}
 # A test of an outage's error must not wait for it to pass. An empty value restores the default.
 ENVIRONMENT["HERO_PATIENCE"] = "0"
+# The first copy of a changed service must otherwise last for ten seconds.
+ENVIRONMENT["HERO_TEST_TRIAL_SECONDS"] = "0"
 # Below the ports of the Swift tests, which stay unreserved while a server of theirs is down.
 PORTS = range(8200, 10000)
 

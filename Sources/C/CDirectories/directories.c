@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <linux/landlock.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
@@ -34,5 +35,9 @@ ssize_t hero_read_entries(int descriptor, void *buffer, size_t size) {
 int hero_allocate_blocks(int descriptor, long bytes) { return fallocate(descriptor, FALLOC_FL_KEEP_SIZE, 0, bytes); }
 
 long hero_landlock_version(void) { return syscall(SYS_landlock_create_ruleset, 0, 0, LANDLOCK_CREATE_RULESET_VERSION); }
+
+void *hero_find_bytes(const void *bytes, size_t count, const void *wanted, size_t length) {
+  return memmem(bytes, count, wanted, length);
+}
 
 int hero_sync_file_system(int descriptor) { return syncfs(descriptor); }

@@ -33,6 +33,9 @@ static const unsigned char connection_js[] = {
 static const unsigned char dialog_js[] = {
 #embed "../../Dashboard/Page/dialog.js"
 };
+static const unsigned char deployments_js[] = {
+#embed "../../Dashboard/Page/deployments.js"
+};
 static const unsigned char dom_js[] = {
 #embed "../../Dashboard/Page/dom.js"
 };
@@ -205,6 +208,7 @@ const struct hero_embedded_file *hero_dashboard_files(void) {
     FILE("colours.js", colours_js),
     FILE("connection.js", connection_js),
     FILE("dialog.js", dialog_js),
+    FILE("deployments.js", deployments_js),
     FILE("dom.js", dom_js),
     FILE("download.js", download_js),
     FILE("events.js", events_js),

@@ -12,13 +12,15 @@ extension ApplyPlan {
     let owner: ApplyRequest.Owner?
     let before: JSON?
     let after: JSON?
+    /// The definitions behind `before` and `after`.
+    let present, outcome: (any Definition)?
     /// The secrets that are deleted with it.
     package var secrets: [String] = []
     var isPruned = false
     /// Whether it replaces the copies of a service.
     var restarts = false
-    /// Whether it is only reported, and left to a later call.
-    var isDeferred = false
+    /// The secrets that have changed since the copies of a service got them.
+    var staleSecrets: [String] = []
     /// Whether it only gives a runner's release to a service that is not in the request.
     var followsRunner = false
 
@@ -41,7 +43,7 @@ extension ApplyPlan {
       if let adoptedFrom { object["former_owner"] = .string(adoptedFrom) }
       if restarts { object["restarts"] = true }
       if followsRunner { object["follows_runner"] = true }
-      if isDeferred { object["deferred"] = true }
+      if !staleSecrets.isEmpty { object["stale_secrets"] = JSON(strings: staleSecrets) }
       return .object(object)
     }
   }

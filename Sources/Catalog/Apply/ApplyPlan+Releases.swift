@@ -8,22 +8,22 @@ import JobModel
 extension ApplyPlan {
   private var host: any CatalogHost { writers.releases.host }
 
-  var continuesDeployment: Bool { request.tokens != nil }
-  /// Whether the changes that follow the services are left to a later call.
-  var defersRest: Bool { request.isServicesOnly || releases.isWaiting }
-
-  /// The deployments that remain unfinished after this call.
-  package var deployments: [JSON] { releases.unfinished(commits: !defersRest) }
-
-  /// Writes the releases. The runners must exist by then.
-  package func makeReleases() async throws {
+  /// Call it before the releases are stored, with or without a plan.
+  package func requireDefaults() async throws {
     if releases.storesDefaults { try await writers.records.require(.newDefaults, of: host) }
-    try await releases.make(at: host, commits: !defersRest)
+  }
+
+  /// Sets the releases without a plan. The runners must exist by then.
+  package func makeReleases() async throws {
+    try await requireDefaults()
+    for runner in releases.changed.sorted() {
+      try await writers.releases.set(releases.wanted[runner] ?? .empty, of: runner)
+    }
   }
 
   /// Gives new commands the defaults. Code that is already stored keeps what it has.
   private func withDefaults(_ release: Release, over known: Deployment) async throws -> Release {
-    guard var code = release.code, code.prepare != nil || code.beforeUpdate != nil else { return release }
+    guard var code = release.code, code.hasCommands else { return release }
     if code.rules.strict == nil, try await writers.records.mayAdopt(.newDefaults, of: host) {
       (code.rules.errexit, code.rules.grace) = (true, true)
     }
@@ -33,13 +33,11 @@ extension ApplyPlan {
 
   mutating func planRelease(of value: RunnerDefinition, isNew: Bool) async throws {
     let runner = value.runner
-    var known = (isNew ? nil : host.catalog.deployments[runner]) ?? Deployment(of: runner)
-    // This node may not have heard of the latest step yet.
-    if request.tokens?[runner] != nil, !isNew { known = try await host.changeDeployment(of: runner) { _ in } }
-    try releases.add(await withDefaults(value.release, over: known), over: known, tokens: request.tokens)
+    let known = (isNew ? nil : host.catalog.deployments[runner]) ?? Deployment(of: runner)
+    try releases.add(await withDefaults(value.release, over: known), over: known)
     guard releases.changes(runner) else { return }
     try writers.releases.authorize(runner, access)
-    guard !continuesDeployment, let reason = writers.releases.missingSecret(of: value.release, runner) else { return }
+    guard let reason = writers.releases.missingSecret(of: value.release, runner) else { return }
     // Only an existing runner can have secrets.
     guard isNew else { throw ReleaseWriter.refusal(runner, reason) }
     if value.release.code == nil { warnings.append("runner \(runner) \(reason), or its jobs fail") }
@@ -68,7 +66,8 @@ extension ApplyPlan {
         let changed = present.following(release, isSettled: true)
       else { return nil }
       var change = Change(
-        noun: noun, value: changed, formerOwner: nil, owner: nil, before: present.definition, after: changed.definition)
+        noun: noun, value: changed, formerOwner: nil, owner: nil, before: present.definition, after: changed.definition,
+        present: present, outcome: changed)
       (change.followsRunner, change.restarts) = (true, present.shouldRun && present.count > 0)
       return change
     }

@@ -12,7 +12,6 @@ package struct ApplyPlan: Sendable {
     package let kind: DefinitionKind
     package let changes: [Change]
 
-    package var isDeferred: Bool { changes[0].isDeferred }
     /// Whether it creates or changes runners, and so precedes their releases.
     package var precedesReleases: Bool {
       [DefinitionKind.runnerDefaults, .runner].contains { $0.noun == kind.noun } && changes[0].owner != nil
@@ -38,7 +37,7 @@ package struct ApplyPlan: Sendable {
     (self.request, self.writers, self.access) = (request, writers, access)
     for kind in DefinitionKind.all { try await planWanted(kind, kind.writer(writers)) }
     if request.leftovers == .undecided { try requireNoUnlistedWork() }
-    add(followingServices(), of: .service, followingServices: false)
+    add(followingServices(), of: .service)
     for kind in DefinitionKind.all.reversed() {
       switch request.leftovers {
       case .prune: try await planDeletions(kind, kind.writer(writers))
@@ -88,8 +87,10 @@ package struct ApplyPlan: Sendable {
 
   /// Returns a definition of an earlier kind as it will be.
   func outcome<Value: Definition>(_ kind: DefinitionKind, _ name: ExactText) -> Value? {
-    outcomes[kind.noun]?[name] as? Value
+    outcome(of: kind, name) as? Value
   }
+
+  func outcome(of kind: DefinitionKind, _ name: ExactText) -> (any Definition)? { outcomes[kind.noun]?[name] }
 
   private mutating func planWanted<Writer: DefinitionWriter>(_ kind: DefinitionKind, _ writer: Writer) async throws {
     let isRelevant = kind.isKnownToAllClients || request.defines(kind)
@@ -139,12 +140,14 @@ package struct ApplyPlan: Sendable {
         if stated != stored, stated.isSpelling(of: after) { before = after }
       }
       warnings += settingWarnings(about: all[name] ?? value, of: kind)
-      guard before != after || former != request.owner else { continue }
       var change = Change(
-        noun: kind.noun, value: value, formerOwner: former, owner: request.owner, before: before, after: after)
+        noun: kind.noun, value: value, formerOwner: former, owner: request.owner, before: before, after: after,
+        present: present, outcome: checked)
       if let old = present as? Service, let new = checked as? Service {
         change.restarts = old.current.id != new.current.id && old.shouldRun && min(old.count, new.count) > 0
+        change.staleSecrets = writers.services.staleSecrets(of: old)
       }
+      guard before != after || former != request.owner || change.restarts else { continue }
       changes.append(change)
     }
     if !skipped.isEmpty {
@@ -156,7 +159,7 @@ package struct ApplyPlan: Sendable {
       throw JSONRPCError.wrongState("The limit of \(kind.limit) \(kind.list) would be exceeded", data: [:])
     }
     try await writer.checkRoom(for: changes.compactMap { $0.value as? Writer.Value })
-    add(changes, of: kind, followingServices: kind.followsServices)
+    add(changes, of: kind)
     outcomes[kind.noun] = all
     guard let wanted = request.definitions[kind.noun] else { return }
     let kept = configured.union(wanted.map { $0.key })
@@ -204,11 +207,11 @@ package struct ApplyPlan: Sendable {
       changes.append(
         Change(
           noun: kind.noun, value: value, formerOwner: request.owner, owner: request.owner, before: value.definition,
-          after: rest?.definition,
+          after: rest?.definition, present: value, outcome: rest,
           secrets: secrets, isPruned: true))
       outcomes[kind.noun]?[value.key] = rest
     }
-    add(changes, of: kind, followingServices: true)
+    add(changes, of: kind)
     for (name, value) in outcomes[kind.noun, default: [:]].sorted(by: { $0.key > $1.key }) {
       for runner in value.neededRunners { users[runner] = "\(kind.noun) \"\(name.rawValue)\"" }
     }
@@ -221,38 +224,22 @@ package struct ApplyPlan: Sendable {
       changes.append(
         Change(
           noun: kind.noun, value: value, formerOwner: request.owner, owner: nil, before: value.definition,
-          after: value.definition))
+          after: value.definition, present: value, outcome: value))
     }
-    add(changes, of: kind, followingServices: true)
+    add(changes, of: kind)
   }
 
-  private mutating func add(_ planned: [Change], of kind: DefinitionKind, followingServices: Bool) {
-    var changes = planned
-    let defersAll = followingServices && defersRest
-    for index in changes.indices { changes[index].isDeferred = defersAll || releases.holdsBack(changes[index].value) }
-    for part in [changes.filter { !$0.isDeferred }, changes.filter(\.isDeferred)] {
-      for start in stride(from: 0, to: part.count, by: kind.batchSize) {
-        batches.append(Batch(kind: kind, changes: Array(part[start...].prefix(kind.batchSize))))
-      }
+  private mutating func add(_ changes: [Change], of kind: DefinitionKind) {
+    for start in stride(from: 0, to: changes.count, by: kind.batchSize) {
+      batches.append(Batch(kind: kind, changes: Array(changes[start...].prefix(kind.batchSize))))
     }
   }
 
   /// Makes a batch durable. The owner is recorded first, so that an interruption leaves nothing that cannot be pruned.
   package func make(_ batch: Batch) async throws {
     if batch.changes[0].followsRunner { return try await passOnReleases(batch) }
-    let (kind, owner) = (batch.kind, batch.changes[0].owner)
-    let planned = Dictionary(batch.changes.map { ($0.name, $0) }) { $1 }
-    try await writers.records.change([kind.ownerRecord], each: batch.changes.map(\.name)) {
-      (subject, known, _) throws(JSONRPCError) in
-      let present = known?.text.map { ApplyRequest.Owner(trusted: $0) }
-      if present == owner { return nil }
-      guard present == planned[subject.name]?.formerOwner else {
-        throw kind.conflict(subject.name, "was changed by another call")
-      }
-      return owner.map { .set(body: Array($0.rawValue.utf8)) } ?? .remove(body: [])
-    }
-    if owner == nil { return }
-    try await write(batch.changes, kind.writer(writers))
+    try await batch.kind.setOwners(batch.changes.map { ($0.name, $0.formerOwner, $0.owner) }, writers)
+    if batch.changes[0].owner != nil { try await write(batch.changes, batch.kind.writer(writers)) }
   }
 
   private func write<Writer: DefinitionWriter>(_ changes: [Change], _ writer: Writer) async throws {

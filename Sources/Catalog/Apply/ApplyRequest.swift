@@ -27,10 +27,6 @@ package struct ApplyRequest: Sendable {
   /// The owner whose definitions it may take over.
   let adopted: Owner?
   let leftovers: Leftovers
-  /// Whether only services and what they need are changed.
-  let isServicesOnly: Bool
-  /// The tokens of the deployments that it continues; `nil` for a first call.
-  private(set) var tokens: [RunnerName: String]?
   /// By `DefinitionKind.noun`. A kind that the client may not know is absent.
   private(set) var definitions: [String: [any Definition]] = [:]
 
@@ -42,15 +38,6 @@ package struct ApplyRequest: Sendable {
     let (prunes, disowns) = (try params.bool("prune", default: false), try params.bool("disown", default: false))
     if prunes, disowns || adopted != nil { throw params.invalid("prune", expected: "to come without adopt and disown") }
     leftovers = prunes ? .prune : disowns ? .disown : params.optional("prune") == nil ? .undecided : .keep
-    isServicesOnly = try params.bool("services_only", default: false)
-    if params.optional("deployments") != nil {
-      let given = try params.params("deployments")
-      guard given.object.count <= Self.maximumEntries else {
-        throw params.invalid("deployments", expected: "at most \(Self.maximumEntries) tokens")
-      }
-      tokens = [:]
-      for name in given.object.keys { tokens?[RunnerName(trusted: name)] = try given.string(name) }
-    }
     let now = writers.schedules.host.scheduleTime
     for kind in DefinitionKind.all where kind.isKnownToAllClients || params.optional(kind.list) != nil {
       definitions[kind.noun] = try Self.entries(of: kind, in: params).map { try kind.parse($0, now) }

@@ -122,7 +122,7 @@ package struct DefinitionExport: Sendable {
       var entry = JSONObject(members: name.members + (value.definition.objectValue?.members ?? []))
       if let code = (value as? RunnerDefinition)?.release.code, !code.rules.errexit,
         var fields = entry["code"]?.objectValue,
-        ["prepare", "before_update"].contains(where: { fields[$0]?.isNull == false })
+        code.hasCommands
       {
         fields["strict"] = false
         entry["code"] = .object(fields)

@@ -22,7 +22,7 @@ package struct DefinitionKind: Sendable {
   package var isSingle = false
   /// Whether a job that exceeds its runner's resources only causes a warning, as in the kind's own methods.
   var toleratesLargeJobs = false
-  /// Whether it waits until the services work, if the client asks for that.
+  /// Whether a deployment writes it only once the services work.
   var followsServices = false
   /// How many may exist in the cluster.
   var limit = Int.max
@@ -57,7 +57,6 @@ package struct DefinitionKind: Sendable {
     writer: { $0.schedules })
   package static let webhook = DefinitionKind(
     noun: "webhook", fields: StoredWebhook.fields, record: .webhook, ownerRecord: .webhookOwner, scopes: ["admin"],
-    followsServices: true,
     limit: WebhookWriter.maximumWebhooks, parse: { entry, _ in try StoredWebhook(entry) }, writer: { $0.webhooks })
   package static let service = DefinitionKind(
     noun: "service", fields: Service.fields, record: .service, ownerRecord: .serviceOwner,
@@ -84,6 +83,20 @@ package struct DefinitionKind: Sendable {
     await writers.records.keeper?.record(ownerRecord, name.rawValue)?.text.map { ApplyRequest.Owner(trusted: $0) }
   }
 
+  typealias OwnerChange = (name: ExactText, from: ApplyRequest.Owner?, to: ApplyRequest.Owner?)
+
+  /// Throws if a definition has neither of its two owners.
+  func setOwners(_ changes: [OwnerChange], _ writers: CatalogWriters) async throws(JSONRPCError) {
+    let planned = Dictionary(changes.map { ($0.name, $0) }) { $1 }
+    try await writers.records.change([ownerRecord], each: changes.map(\.name)) {
+      (subject, known, _) throws(JSONRPCError) in
+      let (present, change) = (known?.text.map { ApplyRequest.Owner(trusted: $0) }, planned[subject.name]!)
+      if present == change.to { return nil }
+      guard present == change.from else { throw conflict(subject.name, "was changed by another call") }
+      return change.to.map { .set(body: Array($0.rawValue.utf8)) } ?? .remove(body: [])
+    }
+  }
+
   /// - Parameter reason: completes `The runner "NAME" …`.
   func conflict(_ name: ExactText, _ reason: String) -> JSONRPCError {
     .conflict("The \(noun) \"\(name.rawValue)\" \(reason)", data: [noun: .string(name.rawValue)])
@@ -105,6 +118,9 @@ protocol Definition: Sendable {
   var neededRunners: [RunnerName] { get }
   /// What `apply` compares and shows.
   var definition: JSON { get }
+  /// What a plan holds of it.
+  var stored: JSON { get }
+  init?(stored: JSON, named name: ExactText)
 }
 
 extension Definition {

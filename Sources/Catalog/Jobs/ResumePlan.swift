@@ -12,6 +12,8 @@ package struct ResumePlan: Sendable {
     package var formerEnds: [JobStatus] = []
     /// Of the last attempt.
     package var started, ended: Stamp?
+    /// Whether it has completed under another release than its runner's current one.
+    package var hasOtherRelease = false
 
     package init(_ job: Job, _ status: JobStatus) { (self.job, self.status) = (job, status) }
 
@@ -53,6 +55,8 @@ package struct ResumePlan: Sendable {
   package private(set) var discarded: [(id: JobID, reason: Reason)] = []
   /// The `always` steps that have run, and may have undone a kept step which others need.
   package private(set) var cleanUps: [JobID] = []
+  /// Those of `kept` that have completed under another release than the rest of the run would get.
+  package private(set) var ofOtherReleases: [JobID] = []
   /// The stored jobs that the definition no longer has.
   package let removed: [JobID]
   /// The jobs to delete first, in stages. Dependents lead, so that an interruption leaves no outdated result behind.
@@ -91,6 +95,7 @@ package struct ResumePlan: Sendable {
         }
         if reason == nil, old.status == .completed || (old.status == .queued && old.job == job) {
           kept.append(job.id)
+          if old.hasOtherRelease { ofOtherReleases.append(job.id) }
           continue
         }
         if let reason, old.status == .completed { discarded.append((job.id, reason)) }
@@ -101,6 +106,7 @@ package struct ResumePlan: Sendable {
       submitted.append(job.id)
     }
     let (defined, staying) = (Set(wanted.map(\.id)), Set(kept))
+    if submitted.isEmpty { ofOtherReleases = [] }
     running = stored.filter { $0.status == .running }.map(\.job.id)
     removed = stored.map(\.job.id).filter { !defined.contains($0) }
     let outdated: [JobOrder.Entry] = stored.filter { !staying.contains($0.job.id) }.map {

@@ -47,6 +47,7 @@ extension RecordKind {
   package static let runnerTenure = RecordKind(rawValue: 60)
   package static let runNote = RecordKind(rawValue: 64)
   package static let deployment = RecordKind(rawValue: 86)
+  package static let plan = RecordKind(rawValue: 90)
   package static let runnerProblems = RecordKind(rawValue: 87)
   /// Exists once a key that is not an admin's could submit jobs.
   package static let submitters = RecordKind(rawValue: 88)
@@ -112,6 +113,7 @@ extension RecordKind {
     .webhookOwner: (.export, .standard),
     .service: (.export, .keepingTombstones(days: 365)),
     .deployment: (.export, .keepingTombstones(days: 365)),
+    .plan: (.export, .withCutoff),
     .serviceOwner: (.export, .standard),
     .settledRevision: (.export, .standard),
     .haltedRollout: (.export, .standard),
@@ -125,7 +127,7 @@ extension RecordKind {
   package static let definitions: Set<RecordKind> = [
     .key, .keyCreator, .joinToken, .tokenCreator, .runnerSettings, .runnerOwner, .runnerDefaults, .runnerDefaultsOwner,
     .schedule, .scheduleOwner, .scheduleSource, .secret, .webhook, .webhookOwner, .service, .serviceOwner, .deployment,
-    .template, .templateOwner,
+    .plan, .template, .templateOwner,
   ]
 
   /// The protocol floor is exported, and so is a kind that only a newer peer knows, since it may be a user's.

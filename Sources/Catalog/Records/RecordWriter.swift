@@ -7,6 +7,8 @@ import JobModel
 /// Changes records for a caller. A change returns once it is durable and known to all reachable peers.
 package struct RecordWriter: Sendable {
   let keeper: RecordKeeper?
+  /// A record that is read with each change, and the condition without which the change is refused for now.
+  var fence: (subject: Record.Subject, holds: @Sendable (Record?) -> Bool)?
 
   package init(_ keeper: RecordKeeper?) { self.keeper = keeper }
 
@@ -25,9 +27,18 @@ package struct RecordWriter: Sendable {
   ) async throws(JSONRPCError) {
     if names.isEmpty { return }
     guard let keeper else { throw .wrongState("This node keeps no records", data: [:]) }
-    let subjects = kinds.flatMap { kind in names.map { Record.Subject(kind: kind, name: $0) } }
+    let subjects =
+      [fence?.subject].compactMap(\.self) + kinds.flatMap { kind in names.map { Record.Subject(kind: kind, name: $0) } }
     let result: Result<[Record], JSONRPCError>
-    do throws(RecordsUnwritable) { result = try await keeper.change(each: subjects, decide) } catch {
+    do throws(RecordsUnwritable) {
+      result = try await keeper.change(each: subjects) { [fence] (subject, known, all) throws(JSONRPCError) in
+        guard let fence else { return try decide(subject, known, all) }
+        guard fence.holds(all[fence.subject]) else {
+          throw .unavailable("another node has taken the deployment over", retryAfterMilliseconds: 100)
+        }
+        return subject == fence.subject ? nil : try decide(subject, known, all)
+      }
+    } catch {
       if let minority = error.minority {
         let effect = minority.isInEffect ? "the change is in effect here, but " : ""
         throw .unreachable(

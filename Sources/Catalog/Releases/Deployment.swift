@@ -3,163 +3,229 @@ import Gossip
 import JSONRPC
 import JobModel
 
-/// A runner's releases, and the rules by which a new one becomes the current one.
+/// A runner's releases, its history, and the lock by which one `DeploymentPlan` at a time changes them.
 ///
-/// Each `apply` names its deployment with a token. A later one replaces that token, and every further step of the earlier
-/// one is then refused. Only the runner's owner writes the record.
+/// Only the runner's owner writes the record.
 package struct Deployment: Hashable, Sendable {
-  package enum Step: Int, Comparable, Sendable, CaseIterable {
-    case uploading, preparing, migrating
-    /// Services may get the release, and it may become the current one.
-    case updating
-
-    package var name: String { "\(self)" }
-    package static func < (a: Step, b: Step) -> Bool { a.rawValue < b.rawValue }
+  package enum Stage: String, Sendable {
+    /// The plan may still withdraw.
+    case locked
+    /// The nodes prepare the release, and services may get it.
+    case active
+    /// Templates and releases may not match. From here on, only a refused write undoes the plan.
+    case committing
+    case committed
+    case undoing
+    /// The plan has ended without being undone.
+    case halted
   }
 
-  /// A release that is being deployed.
-  package struct Candidate: Hashable, Sendable {
+  package struct Lock: Hashable, Sendable {
+    /// `nil` for an unfinished deployment of version 0.6.0, which counts as halted.
+    package internal(set) var plan: String?
     package let release: Release
-    package let token: String
-    package fileprivate(set) var step = Step.uploading
-    /// The job that runs `before_update`. A deployment of the same release inherits it.
-    package fileprivate(set) var migration: JobID?
-
-    /// The id that such a job gets if this deployment submits it.
-    package var ownMigration: JobID { JobID(trusted: Deployment.migrationPrefix + token) }
+    package internal(set) var stage: Stage
+    package internal(set) var migration: Migration?
+    /// The key that has asked for the plan to be undone.
+    package internal(set) var undoneBy: String?
+    /// The halted lock that returns if the plan withdraws. It has at most one element.
+    var displaced: [Lock] = []
   }
 
-  /// The `caller_id` and the limit key of the jobs that run `before_update`.
-  package static let migrationCaller = "before_update"
-  private static let migrationPrefix = "before-update-"
+  /// A plan in the runner's history.
+  package struct Entry: Hashable, Sendable {
+    package let number: Int
+    package let plan: String
+    /// The successful entry before it; 0 if there is none.
+    let follows: Int
+    /// Where a rollback leads from here. 0 is the state before the first entry.
+    package let parent: Int?
+    package internal(set) var isSuccess = false
+  }
+
+  /// How many entries are kept, and how many successful ones.
+  package static let historyLength = 10
+  /// Bounds the record. Steps that name an older release fail.
+  private static let mostKept = 40
 
   package let runner: RunnerName
-  package private(set) var previous: Release?
-  package private(set) var current = Release.empty
-  package private(set) var next: Candidate?
+  package internal(set) var previous: Release?
+  package internal(set) var current = Release.empty
+  package internal(set) var next: Lock?
+  /// The releases before `previous`, until the owner finds that no unfinished step names them.
+  package internal(set) var kept: [Release] = []
+  /// The oldest first.
+  package internal(set) var history: [Entry] = []
   /// When `current` got its id.
-  package private(set) var changedAt: Timestamp?
+  package internal(set) var changedAt: Timestamp?
 
   package init(of runner: RunnerName) { self.runner = runner }
 
-  package var releases: [Release] { [previous, current, next?.release].compactMap(\.self) }
+  package var releases: [Release] { [current, previous, next?.release].compactMap(\.self) + kept }
   /// Whether jobs get a release, or are about to.
-  package var isInUse: Bool { !current.isEmpty || next != nil }
+  package var isInUse: Bool { !current.isEmpty || next?.release.isEmpty == false }
+  package var latestSuccess: Entry? { history.last(where: \.isSuccess) }
+  package var nextNumber: Int { (history.last?.number ?? 0) + 1 }
 
-  /// Whether `before_update` must run before the next release is used.
-  package var needsMigration: Bool { next.map { needsMigration(to: $0.release) } ?? false }
-
-  private func needsMigration(to release: Release) -> Bool {
-    guard let code = release.code, code.beforeUpdate != nil else { return false }
-    return code.tree != current.code?.tree || code.beforeUpdate != current.code?.beforeUpdate
+  /// The release that a running plan is giving to the services, if that is another than the current one.
+  package var arriving: Release? {
+    next.flatMap { ($0.stage == .active || $0.stage == .committing) && $0.release.id != current.id ? $0.release : nil }
   }
 
-  /// Whether a release has to go through the steps, instead of being set.
-  package func needsSteps(to release: Release) -> Bool {
-    release.code != nil && release.id != current.id || needsMigration(to: release)
+  package func needsMigration(to release: Release) -> Bool {
+    guard let command = release.code?.beforeUpdate else { return false }
+    return release.id != current.id || command != current.code?.beforeUpdate
   }
 
-  /// Returns the release for an attempt that starts now; `nil` for a migration whose deployment is over.
+  /// Whether a release cannot simply be set.
+  package func needsPlan(for release: Release) -> Bool {
+    release.code != nil && release.code?.tree != current.code?.tree || needsMigration(to: release)
+  }
+
+  /// Returns the release for an attempt that a node starts now; `nil` if the job's own is gone.
   package func release(for job: Job) -> Release? {
-    guard Self.isMigration(job) else { return current }
-    return job.id == next?.migration ? next?.release : nil
+    // Version 0.6.0 ran `before_update` as a job, which must not get the current code.
+    if job.callerID.isExactly("before_update"), job.id.rawValue.utf8.starts(with: "before-update-".utf8) { return nil }
+    return release(kept: job.executor == .task ? nil : job.release)
   }
 
-  package static func isMigration(_ job: Job) -> Bool {
-    job.callerID.isExactly(migrationCaller) && job.id.rawValue.utf8.starts(with: migrationPrefix.utf8)
+  /// - Parameter id: the release that a step keeps; `nil` for the current one.
+  package func release(kept id: String?) -> Release? {
+    guard let id else { return current }
+    // A member of that version keeps no further releases, but allows no history either.
+    return releases.first { $0.id == id } ?? (history.isEmpty ? current : nil)
   }
 
-  package func candidate(_ token: String) throws(JSONRPCError) -> Candidate {
-    guard let next, next.token.isExactly(token) else { throw Self.replacement(of: runner) }
-    return next
-  }
+  // MARK: Changes without a plan
 
-  static func replacement(of runner: RunnerName) -> JSONRPCError {
-    .conflict(
-      "Another change has replaced this deployment of runner \"\(runner)\", so this one stops and undoes nothing",
-      data: ["runner": .string(runner.rawValue), "replaced": true])
-  }
-
-  // MARK: Changes
-
-  /// Begins a deployment. One that repeats an unfinished deployment joins its migration.
-  package mutating func begin(_ release: Release, token: String) {
-    let earlier = next?.release == release ? next : nil
-    next = Candidate(
-      release: release, token: token, step: min(earlier?.step ?? .uploading, .preparing), migration: earlier?.migration)
-  }
-
-  /// Records that a deployment has reached a step. A late call does not take it back.
-  package mutating func advance(_ token: String, to step: Step, migration: JobID? = nil) throws(JSONRPCError) {
-    var candidate = try candidate(token)
-    if candidate.step > step { return }
-    (candidate.step, candidate.migration) = (step, migration ?? candidate.migration)
-    next = candidate
-  }
-
-  package mutating func commit(_ token: String, at now: Timestamp) throws(JSONRPCError) {
-    let candidate = try candidate(token)
-    guard candidate.step == .updating else {
-      throw .wrongState("The deployment of runner \"\(runner)\" is still \(candidate.step.name)", data: [:])
-    }
-    set(candidate.release, at: now)
-  }
-
-  package mutating func abandon(_ token: String) throws(JSONRPCError) {
-    _ = try candidate(token)
-    next = nil
-  }
-
-  /// Makes a release the current one without any steps, and ends an unfinished deployment.
+  /// Makes a release the current one.
   package mutating func set(_ release: Release, at now: Timestamp) {
-    if release.id != current.id { (previous, changedAt) = (current.isEmpty ? previous : current, now) }
+    if release.id != current.id {
+      if !current.isEmpty {
+        kept = (kept + [previous].compactMap(\.self)).suffix(Self.mostKept)
+        previous = current
+      }
+      changedAt = now
+    }
     if previous?.id == release.id { previous = nil }
-    (current, next) = (release, nil)
+    kept.removeAll { $0.id == release.id || $0.id == previous?.id }
+    current = release
+    if next?.plan == nil { next = nil }
   }
 
-  /// Abandons an unfinished deployment, or else returns to the previous release.
+  /// Abandons an unfinished deployment of version 0.6.0, or else returns to the previous release.
   package mutating func rollBack(at now: Timestamp) throws(JSONRPCError) {
-    guard let target = next == nil ? previous : current else {
-      throw .wrongState("Runner \"\(runner)\" has no previous release", data: ["runner": .string(runner.rawValue)])
-    }
+    guard let target = next == nil ? previous : current else { throw Self.lacksEarlierState(runner) }
     set(target, at: now)
   }
-}
 
-// The record is a JSON object. Readers ignore members that they do not know.
-
-extension Deployment {
-  package init?(_ record: Record) {
-    self.init(of: RunnerName(trusted: record.name.rawValue), body: record.body)
+  static func lacksEarlierState(_ runner: RunnerName) -> JSONRPCError {
+    .wrongState("Runner \"\(runner)\" has no previous release", data: ["runner": .string(runner.rawValue)])
   }
 
-  package init?(of runner: RunnerName, body: [UInt8]) {
-    guard let json = try? JSON.parse(body), let release = Release(stored: json["current"], of: runner) else {
-      return nil
-    }
-    self.init(of: runner)
-    (current, previous) = (release, Release(stored: json["previous"], of: runner))
-    changedAt = json["changed_at"]?.intValue.map { Timestamp(milliseconds: $0) }
-    if previous == nil, json["previous"] != nil { return nil }
-    guard let stored = json["next"] else { return }
-    guard let candidate = Release(stored: stored["release"], of: runner), let token = stored["token"]?.stringValue,
-      let step = Step.allCases.first(where: { stored["step"] == .string($0.name) })
-    else { return nil }
-    let migration = stored["migration"]?.stringValue.flatMap { try? JobID($0) }
-    next = Candidate(release: candidate, token: token, step: step, migration: migration)
+  /// Adds a change that is already in force to the history.
+  mutating func addFinished(_ plan: String, parent: Int?) {
+    if history.contains(where: { $0.plan == plan }) { return }
+    add(plan, parent: parent)
+    finish(plan, isSuccess: true)
   }
 
-  package var body: [UInt8] {
-    var object: JSONObject = ["current": .object(current.storedMembers)]
-    if let previous { object["previous"] = .object(previous.storedMembers) }
-    if let changedAt { object["changed_at"] = .int(changedAt.milliseconds) }
-    if let next {
-      var stored: JSONObject = [
-        "release": .object(next.release.storedMembers), "token": .string(next.token), "step": .string(next.step.name),
-      ]
-      if let migration = next.migration { stored["migration"] = .string(migration.rawValue) }
-      object["next"] = .object(stored)
+  /// Drops those of these releases that are only kept for steps.
+  package mutating func drop(kept ids: Set<String>) { kept.removeAll { ids.contains($0.id) } }
+
+  // MARK: The lock
+
+  /// Returns `false` if another plan holds the runner, or has changed it since this one was made.
+  /// - Parameter inherited: the halted plan whose changes this one takes over.
+  @discardableResult
+  package mutating func lock(for plan: String, _ part: DeploymentPlan.Part, inheriting inherited: String?) -> Bool {
+    if isHeld(by: plan) { return true }
+    guard part.number == nextNumber else { return false }
+    if let next, next.stage != .halted || next.undoneBy != nil || next.plan != nil && next.plan != inherited {
+      return false
     }
-    return JSON.object(object).serialized()
+    next = Lock(plan: plan, release: part.after, stage: .locked, displaced: [next].compactMap(\.self))
+    add(plan, parent: part.parent)
+    return true
+  }
+
+  package func isHeld(by plan: String) -> Bool { next?.plan == plan }
+
+  /// Whether the lock will return to this halted plan, because a rollback has forestalled its heir on another runner.
+  package func isOwed(to plan: String) -> Bool { next?.displaced.first?.plan == plan }
+
+  /// Moves a plan's lock forward. A late call does not take it back.
+  package mutating func activate(_ plan: String) {
+    guard isHeld(by: plan), next?.stage == .locked else { return }
+    next?.stage = .active
+    next?.displaced = []
+  }
+
+  package mutating func changeMigration(of plan: String, _ change: (inout Migration?) -> Void) {
+    guard var lock = next, isHeld(by: plan), lock.stage == .active else { return }
+    change(&lock.migration)
+    if let key = lock.undoneBy { lock.migration?.cancel(because: "\(key) has rolled the deployment back") }
+    next = lock
+  }
+
+  /// Does nothing once the plan is committing, or if it may still withdraw.
+  package mutating func requestUndo(of plan: String, by key: String) {
+    guard isHeld(by: plan), let stage = next?.stage, [.active, .undoing, .halted].contains(stage) else { return }
+    if next?.undoneBy == nil { next?.undoneBy = key }
+    changeMigration(of: plan) { _ in }
+  }
+
+  /// Does nothing if an undo was requested first.
+  package mutating func beginCommit(of plan: String) {
+    if isHeld(by: plan), next?.stage == .active, next?.undoneBy == nil { next?.stage = .committing }
+  }
+
+  package mutating func commit(_ plan: String, at now: Timestamp) {
+    guard let lock = next, isHeld(by: plan), lock.stage == .committing else { return }
+    set(lock.release, at: now)
+    next?.stage = .committed
+  }
+
+  /// Returns to the release that was current before the plan. Does nothing while its migration runs.
+  package mutating func beginUndo(of plan: String, restoring former: Release, at now: Timestamp) {
+    guard isHeld(by: plan), next?.migration?.state != .running else { return }
+    next?.migration?.cancel(because: "the deployment has failed")
+    if next?.stage == .committed { set(former, at: now) }
+    next?.stage = .undoing
+  }
+
+  /// Ends or halts a plan's lock. Does nothing while its migration runs.
+  package mutating func unlock(_ plan: String, as outcome: PlanProgress.Outcome) {
+    guard let lock = next, isHeld(by: plan), lock.migration?.state != .running else { return }
+    switch outcome {
+    case .withdrawn:
+      next = lock.displaced.first
+      history.removeAll { $0.plan == plan }
+    case .halted:
+      // Otherwise an undo that has failed would be repeated without end.
+      if lock.stage == .undoing { next?.undoneBy = nil }
+      next?.migration?.cancel(because: "the deployment has failed")
+      next?.stage = .halted
+      finish(plan, isSuccess: false)
+    case .succeeded, .failed:
+      next = nil
+      finish(plan, isSuccess: outcome == .succeeded)
+    }
+  }
+
+  /// Halts a lock whose plan is lost, so that `apply` or a rollback can end it.
+  package mutating func orphan(_ plan: String) {
+    guard let lock = next, isHeld(by: plan), lock.migration?.state != .running else { return }
+    next = Lock(plan: nil, release: lock.release, stage: .halted)
+  }
+
+  private mutating func add(_ plan: String, parent: Int?) {
+    history.append(Entry(number: nextNumber, plan: plan, follows: latestSuccess?.number ?? 0, parent: parent))
+  }
+
+  private mutating func finish(_ plan: String, isSuccess: Bool) {
+    if let index = history.firstIndex(where: { $0.plan == plan }) { history[index].isSuccess = isSuccess }
+    let retained = history.suffix(Self.historyLength) + history.filter(\.isSuccess).suffix(Self.historyLength)
+    history.removeAll { !retained.contains($0) }
   }
 }

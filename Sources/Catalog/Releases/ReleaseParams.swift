@@ -1,5 +1,6 @@
 import ExactText
 import JSONRPC
+import JobFiles
 import JobModel
 
 // Parses a runner's code and variables, for the API, `apply` and the records.
@@ -26,26 +27,61 @@ extension RunnerVariables {
 }
 
 extension RunnerCode {
-  static let fields = ["id", "prepare", "before_update", "executor", "timeout", "strict"] + RunnerVariables.fields
+  static let fields =
+    ["id", "links", "install", "prepare", "before_update", "executor", "timeout", "strict"] + RunnerVariables.fields
 
   fileprivate init(_ params: Params, of runner: RunnerName) throws(JSONRPCError) {
-    func command(_ field: String) throws(JSONRPCError) -> String? {
-      guard let text = try params.optionalString(field) else { return nil }
-      if text.allSatisfy(\.isWhitespace) || text.hasZeroByte { throw params.invalid(field, expected: "a command") }
-      return text
-    }
     self.init(
-      of: runner, files: try params.fileSet("id"), prepare: try command("prepare"),
-      variables: try RunnerVariables(params), executor: try params.optionalName("executor") ?? .shell)
-    beforeUpdate = try command("before_update")
+      of: runner, files: try params.fileSet("id"), links: try params.codeLinks(), install: try params.install(),
+      prepare: try params.command("prepare"), variables: try RunnerVariables(params),
+      executor: try params.optionalName("executor") ?? .shell)
+    beforeUpdate = try params.command("before_update")
     if let seconds = try params.seconds("timeout", in: 1...Job.maximumTimeoutSeconds) { timeoutSeconds = seconds }
     if try !params.bool("strict", default: true) { rules.strict = false }
   }
 }
 
+extension Params {
+  fileprivate func command(_ field: String) throws(JSONRPCError) -> String? {
+    guard let text = try optionalString(field) else { return nil }
+    if text.allSatisfy(\.isWhitespace) || text.hasZeroByte { throw invalid(field, expected: "a command") }
+    return text
+  }
+
+  fileprivate func install() throws(JSONRPCError) -> RunnerCode.Install? {
+    guard optional("install") != nil else { return nil }
+    let expected = "an object with files and command"
+    guard optional("install")?.objectValue != nil else { throw invalid("install", expected: expected) }
+    let fields = try params("install")
+    let patterns = "a list of 1 to 100 paths or patterns inside the code"
+    let files: [String]? = try fields.list("files", count: 1...100, expected: patterns) {
+      $0.stringValue.flatMap { PathPattern.isInside($0) && !$0.hasZeroByte ? $0 : nil }
+    }
+    guard let files else { throw fields.invalid("files", expected: patterns) }
+    guard let command = try fields.command("command") else { throw fields.invalid("command", expected: "a command") }
+    return RunnerCode.Install(files: files, command: command)
+  }
+
+  /// A link may climb only through real directories, and only at the start of its text, so no chain leaves the code.
+  fileprivate func codeLinks() throws(JSONRPCError) -> [ExactText: String] {
+    guard optional("links") != nil else { return [:] }
+    let given = try params("links")
+    guard given.object.count <= 1000 else { throw invalid("links", expected: "at most 1000 links") }
+    var links: [ExactText: String] = [:]
+    for path in given.object.keys {
+      let text = try given.string(path)
+      guard (try? RelativePath.check(path)) != nil, RelativePath.target(ofLink: path, text) != nil,
+        !given.object.keys.contains(where: { !$0.isExactly(path) && RelativePath.contains($0, path) })
+      else { throw given.invalid(path, expected: "a link that is not inside another, and stays inside the code") }
+      links[ExactText(path)] = text
+    }
+    return links
+  }
+}
+
 extension Release {
   package static let fields = RunnerVariables.fields + ["code"]
-  /// A runner's record holds up to three releases, and so does each of its services.
+  /// The records of a runner, of its plans and of its services each hold several releases.
   private static let maximumBytes = 15_360
 
   init(_ params: Params, of runner: RunnerName) throws(JSONRPCError) {
@@ -63,7 +99,10 @@ extension Release {
   /// Applies the rules for new releases, which must not keep a stored one from loading.
   func validate(_ params: Params) throws(JSONRPCError) {
     if params.optional("code") != nil { try params.params("code").refuseOthers(than: RunnerCode.fields) }
+    let install = code?.install == nil ? nil : try params.params("code").params("install")
+    try install?.refuseOthers(than: ["files", "command"])
     if params.optional("code") != nil, code?.rules.strict == nil {
+      try install?.checkScript("command")
       for field in ["prepare", "before_update"] { try params.params("code").checkScript(field) }
     }
     if code?.executor == .echo { throw params.invalid("code.executor", expected: "an executor that starts a process") }

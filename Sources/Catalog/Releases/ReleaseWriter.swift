@@ -7,6 +7,7 @@ package struct ReleaseWriter: Sendable {
   let host: any CatalogHost
   let services: ServiceWriter
   let secrets: SecretWriter
+  let plans: PlanRecords
 
   private var directory: DeploymentDirectory { host.catalog.deployments }
 
@@ -17,7 +18,7 @@ package struct ReleaseWriter: Sendable {
 
   /// Changes the variables that a call names.
   /// - Parameter resets: whether the code and the other variables are removed.
-  package func update(_ runner: RunnerName, _ params: Params, resets: Bool, _ access: any CatalogAccess) async throws {
+  package func update(_ runner: RunnerName, _ params: Params, resets: Bool, _ access: PlanAuthor) async throws {
     @Sendable func edited(_ present: Release) throws(JSONRPCError) -> Release {
       let base = resets ? .empty : present
       let release = Release(code: base.code, variables: try RunnerVariables(params, over: base.variables))
@@ -30,37 +31,84 @@ package struct ReleaseWriter: Sendable {
     if let reason = missingSecret(of: wanted, runner) { throw Self.refusal(runner, reason) }
     if !wanted.isEmpty { try await requireOwnQueue(runner) }
     try host.requireJoined()
-    try await change(runner) { deployment throws(JSONRPCError) in
-      guard resets || deployment.next == nil else {
-        throw Self.refusal(runner, "has an unfinished deployment; wait for it, or end it with `runner rollback`")
+    let before = directory.current(of: runner)
+    let after = try await change(runner) { deployment throws(JSONRPCError) in
+      guard resets || deployment.next == nil || deployment.next?.plan != nil else {
+        throw Self.refusal(runner, "has an unfinished deployment; end it with `runner rollback`")
       }
       deployment.set(try edited(deployment.current), at: .now)
     }
+    if before != after { try await plans.addFinished([], of: [runner: (before, after)], name: nil, by: access) }
   }
 
-  package func rollBack(_ runner: RunnerName, _ access: any CatalogAccess) async throws {
-    try authorize(runner, access)
-    if directory[runner] != nil { try await requireOwnQueue(runner) }
-    var known = directory[runner] ?? Deployment(of: runner)
-    try known.rollBack(at: .now)
-    if let reason = missingSecret(of: known.current, runner) { throw Self.refusal(runner, reason) }
+  /// Begins a rollback, or asks the plan that holds the runner to undo itself.
+  /// - Returns: the plan to follow; `nil` if the release was set without one.
+  package func rollBack(
+    _ runner: RunnerName, to number: Int?, _ terms: DeploymentPlan.Terms, by author: PlanAuthor,
+    _ writers: CatalogWriters
+  ) async throws -> DeploymentPlan? {
+    try authorize(runner, author)
+    if let earlier = try plans.repeated(terms, by: author) { return earlier }
+    let known = try await host.changeDeployment(of: runner) { _ in }
+    if let id = known.next?.plan {
+      if number != nil { try plans.requireFree(known) }
+      return try await undo(id, holding: known, by: author)
+    }
+    guard try await plans.areAvailable(), known.next == nil else {
+      if number != nil { try await plans.requireAvailable() }
+      try await rollBackWithoutPlan(known)
+      return nil
+    }
+    let plan = try await Rollback(of: known, to: number, by: author, writers).plan(terms)
+    if !plan.parts[0].after.isEmpty { try await requireOwnQueue(runner) }
+    return try await plans.store(plan)
+  }
+
+  private func undo(_ id: String, holding known: Deployment, by author: PlanAuthor) async throws -> DeploymentPlan {
+    guard let plan = directory.plan(id) else { throw plans.busy(known) }
+    try plans.authorize(plan, author)
+    let asked = try await host.changeDeployment(of: known.runner) { $0.requestUndo(of: id, by: author.name) }
+    guard asked.isHeld(by: id), asked.next?.undoneBy != nil else { throw plans.busy(known) }
+    return plan
+  }
+
+  private func rollBackWithoutPlan(_ known: Deployment) async throws {
+    let runner = known.runner
+    // The history would no longer say what is in force.
+    if known.next == nil, !known.history.isEmpty { try await plans.requireAvailable() }
+    var result = known
+    try result.rollBack(at: .now)
+    if !result.current.isEmpty { try await requireOwnQueue(runner) }
+    if let reason = missingSecret(of: result.current, runner) { throw Self.refusal(runner, reason) }
     try await change(runner) { deployment throws(JSONRPCError) in try deployment.rollBack(at: .now) }
   }
 
-  /// Ends a deployment, and returns the services that it has changed to the current release.
-  package func abandon(_ token: String, of runner: RunnerName) async throws {
-    try await change(runner) { deployment throws(JSONRPCError) in try deployment.abandon(token) }
+  /// Makes a release the current one. The caller passes it on to the services.
+  func set(_ release: Release, of runner: RunnerName) async throws {
+    _ = try await host.changeDeployment(of: runner) { deployment throws(JSONRPCError) in
+      try plans.requireFree(deployment)
+      deployment.set(release, at: .now)
+    }
   }
 
+  /// It is part of pruning, which may be a plan's.
   func clear(_ runner: RunnerName) async throws {
-    if directory[runner]?.isInUse == true { try await change(runner) { $0.set(.empty, at: .now) } }
+    guard directory[runner]?.isInUse == true else { return }
+    _ = try await host.changeDeployment(of: runner) { $0.set(.empty, at: .now) }
+    try await services.setRelease(.empty, of: host.catalog.services.services(of: runner).map(\.key))
   }
 
+  /// Returns the current release afterwards.
+  @discardableResult
   private func change(_ runner: RunnerName, _ edit: @Sendable (inout Deployment) throws(JSONRPCError) -> Void)
-    async throws
+    async throws -> Release
   {
-    let current = try await host.changeDeployment(of: runner, edit).current
+    let current = try await host.changeDeployment(of: runner) { deployment throws(JSONRPCError) in
+      try plans.requireFree(deployment)
+      try edit(&deployment)
+    }.current
     try await services.setRelease(current, of: host.catalog.services.services(of: runner).map(\.key))
+    return current
   }
 
   /// A variable can make any program of the runner run other code, with that program's rights.
@@ -115,7 +163,6 @@ extension RunnerDefinition {
     if settings.executors?.contains(code.executor) == false {
       return ("code.executor", "excludes executor \"\(code.executor)\", which its code needs; set code.executor")
     }
-    guard code.beforeUpdate != nil, settings.workers == .remote else { return nil }
-    return ("code.before_update", "cannot run before_update, since only workers take its jobs; set workers: both")
+    return nil
   }
 }

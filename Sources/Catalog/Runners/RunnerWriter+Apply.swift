@@ -69,9 +69,7 @@ extension RunnerWriter: DefinitionWriter {
     let overrides = value.overrides.inheriting(
       present?.overrides.inherited ?? defaults(for: value.runner, queue: value.queue, among: planned))
     try await plan.planRelease(of: value, isNew: present == nil)
-    // Only the first call of a deployment reports the new release.
-    let wanted = plan.releases.wanted[value.runner] ?? value.release
-    let release = plan.continuesDeployment ? present?.release ?? wanted : wanted
+    let release = plan.releases.wanted[value.runner] ?? value.release
     guard let limit = await limit(for: plan.access) else {
       return RunnerDefinition(runner: value.runner, queue: value.queue, overrides: overrides, release: release)
     }

@@ -98,7 +98,9 @@ extension Schedule {
   /// Returns the jobs of a firing.
   package func run(at time: Int64, of templates: TemplateDirectory) async throws(JSONRPCError) -> TemplateRun {
     guard let template else { return TemplateRun(root: job(at: time), steps: [], members: []) }
-    guard let found = templates[template.name] else { throw .notFound("template", template.name.rawValue) }
+    guard let found = try await templates.runnable(template.name) else {
+      throw .notFound("template", template.name.rawValue)
+    }
     var run = try await found.expand(
       Self.id(of: name, at: time), given: Params(template.params, path: "params"), caller: Self.caller(of: name),
       trace: nil, options: RunOptions())

@@ -64,6 +64,11 @@ package final class SecretVault: SecretSource {
       .sorted { ($0.secret.runner, $0.secret.name) < ($1.secret.runner, $1.secret.name) }
   }
 
+  /// Differs after each change of a secret; `nil` if it does not exist.
+  func version(of name: String, runner: RunnerName) -> Int64? {
+    entries[StoredSecret.recordName(runner, name)]?.updatedAt.milliseconds
+  }
+
   package func canRead(_ entry: Entry) -> Bool { entry.secret.value(keys: keys) != nil }
 
   /// The number of secrets that none of this node's keys decrypts.

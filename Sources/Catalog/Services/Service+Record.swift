@@ -60,6 +60,8 @@ extension ServiceRevision {
       program.job = program.job.changingOptions { $0.rules.errexit = true }
     }
     self.init(id: Int(id), number: Int(number), program: program)
+    hasTrial = json?["trial"] == true
+    for (name, version) in json?["secrets"]?.objectValue?.members ?? [] { secrets[ExactText(name)] = version.intValue }
     replacedAt = json?["replaced_at"]?.intValue.map { Timestamp(milliseconds: $0) }
   }
 
@@ -69,6 +71,11 @@ extension ServiceRevision {
     ]
     if let release = program.release { object["release"] = .object(release.storedMembers) }
     if program.job.rules.errexit { object["rules"] = .string(program.job.rules.text) }
+    if hasTrial { object["trial"] = true }
+    if !secrets.isEmpty {
+      let versions = secrets.sorted { $0.key < $1.key }.map { ($0.key.rawValue, JSON.int($0.value)) }
+      object["secrets"] = .object(JSONObject(members: versions))
+    }
     if let replacedAt { object["replaced_at"] = .int(replacedAt.milliseconds) }
     return .object(object)
   }

@@ -36,6 +36,8 @@ package struct Service: Hashable, Sendable {
   package var failover: Bool?
   /// Whether a call has stated `strict: true`, which also replaces the copies of an earlier release. It is not stored.
   var demandsStrict = false
+  /// Whether its definition has a `count`. Without one, `apply` keeps the scale. It is not stored.
+  var statesCount = false
   /// How long a new copy must stay healthy before a rolling change continues.
   package var healthyAfterSeconds = 0.0
   package var healthyAfter: Duration { .seconds(healthyAfterSeconds) }
@@ -94,6 +96,7 @@ package struct Service: Hashable, Sendable {
     var result = revised(to: program, isSettled: isSettled, at: now)
     if !isSettled, let previous, previous.program.isSame(as: program) {
       result.current = ServiceRevision(id: previous.id, number: result.current.number, program: program)
+      (result.current.secrets, result.current.hasTrial) = (previous.secrets, false)
       (result.previous, result.earlier) = (nil, earlier)
     }
     return result
@@ -112,18 +115,16 @@ package struct Service: Hashable, Sendable {
 
   /// Returns a definition that is not stored yet, as the previous release would run it.
   var withoutDefaults: Service {
-    var (result, program) = (self, current.program)
-    program.job = program.job.withoutDefaults
-    result.current = ServiceRevision(id: current.id, number: current.number, program: program)
+    var result = self
+    result.current.program.job = current.program.job.withoutDefaults
     if staysWithFiles { result.failover = true }
     return result
   }
 
   /// Returns a definition that is not stored yet, with this release.
   func starting(with release: Release?) -> Service {
-    var (result, program) = (self, current.program)
-    program.release = release
-    result.current = ServiceRevision(id: current.id, number: current.number, program: program)
+    var result = self
+    result.current.program.release = release
     return result
   }
 }
@@ -134,7 +135,11 @@ package struct ServiceRevision: Hashable, Sendable {
   package let id: Int
   /// Counts from 1, for people.
   package let number: Int
-  package let program: ServiceProgram
+  package internal(set) var program: ServiceProgram
+  /// Whether its first copy must last for a while, unless the service has a `healthy_after`. A rollback has no trial.
+  package var hasTrial = true
+  /// The version of each secret when its copies began, by name. It is empty in the records of earlier releases.
+  var secrets: [ExactText: Int64] = [:]
   /// When it stopped being the current one; `nil` if an older release did that.
   package var replacedAt: Timestamp?
 
@@ -177,4 +182,9 @@ package struct ServiceProgram: Hashable, Sendable {
   package var release: Release?
 
   package init(job: Job) { self.job = job }
+
+  /// The secrets that its copies get, including those of its release.
+  var secretNames: Set<String> {
+    Set((release?.variables.applied(to: job) ?? job).attachments.secretEnvironment.values)
+  }
 }

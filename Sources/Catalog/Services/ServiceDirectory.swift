@@ -1,4 +1,5 @@
 import Cluster
+import EventLoop
 import ExactText
 import Gossip
 import JobModel
@@ -37,6 +38,14 @@ package final class ServiceDirectory: Sendable {
   package func isSettled(_ service: Service) -> Bool {
     service.previous == nil || settled[service.name.rawValue] == service.current.id
   }
+
+  /// For how long one copy of the current revision must work; 0 once one has, or if it has no trial.
+  package func trialSeconds(of service: Service) -> Double {
+    let isOpen = service.current.hasTrial && settled[service.name.rawValue] != service.current.id
+    return isOpen && service.healthyAfterSeconds == 0 ? Self.trialSeconds : 0
+  }
+
+  private static let trialSeconds = Double(TestDelays.trial(10))
 
   package func site(of service: Service) -> ServiceSite {
     if let site = sites[service.name.rawValue], site.serviceID == service.id { return site }

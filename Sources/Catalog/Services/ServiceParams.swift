@@ -36,6 +36,7 @@ extension Service: Definition {
     if nodes == .all, pin.node != nil {
       throw .invalidField(params.field("node"), #"is only for a service with nodes "one"; remove one of the two"#)
     }
+    statesCount = changes.optional("count") != nil
     demandsStrict = changes.optional("strict") == .bool(true)
     try readFailover(params, isStated: changes.optional("failover") != nil)
     if pin.node != nil { pin.id = .random(in: 1..<1 << 53) }

@@ -8,6 +8,7 @@ import JobModel
 package struct ServiceWriter: Sendable {
   let host: any CatalogHost
   let records: RecordWriter
+  let vault: SecretVault
 
   static let maximumServices = 500
   private static let kinds: [RecordKind] = [
@@ -37,7 +38,7 @@ package struct ServiceWriter: Sendable {
     try host.requireJoined()
     let wanted = try await supported(given)
     if directory[wanted.name] == nil { try await requireDefaults(of: wanted) }
-    let body = await inheritingStop(wanted).body
+    let body = await body(of: inheritingStop(wanted), over: nil)
     try await records.change(.service, wanted.name.rawValue) { (known, all) throws(JSONRPCError) in
       if Service(known)?.isRepeated(by: wanted) == true { return nil }
       guard known?.isRemoved != false else {
@@ -71,9 +72,8 @@ package struct ServiceWriter: Sendable {
           data: ["service": .string(name.rawValue)])
       }
       var result = present.rolledBack(to: previous.program, isSettled: directory.isSettled(present), at: .now)
-      let size = previous.program.resources
-      if size != present.current.program.resources { result.sizedAt = size.isEmpty ? 0 : Timestamp.now.milliseconds }
-      return result
+      result.current.hasTrial = false
+      return result.resized(since: present)
     }
   }
 
@@ -119,7 +119,10 @@ package struct ServiceWriter: Sendable {
   /// Begins a rolling change of those of a runner's services that have another release.
   func setRelease(_ release: Release, of names: [ExactText]) async throws(JSONRPCError) {
     try await records.change([.service], each: names) { (_, known, _) throws(JSONRPCError) in
-      Service(known).flatMap { $0.following(release, isSettled: directory.isSettled($0)) }.map { .set(body: $0.body) }
+      guard let present = Service(known) else { return nil }
+      return present.following(release, isSettled: directory.isSettled(present)).map {
+        .set(body: body(of: $0, over: present))
+      }
     }
   }
 
@@ -196,33 +199,36 @@ package struct ServiceWriter: Sendable {
         throw DefinitionKind.service.conflict(kept.key, "cannot be changed, because this node cannot read it")
       }
       for runner in latest.runners { try access.require(runner) }
+      let present = latest
       try edit(&latest)
-      let body = latest.body
+      let body = body(of: latest, over: present)
       return known?.body == body ? nil : .set(body: body)
     }
   }
 
   /// A new service of a stopped runner waits for `start_runner`.
-  private func inheritingStop(_ value: Service) async -> Service {
+  func inheritingStop(_ value: Service) async -> Service {
     var result = value
     if directory[value.name] == nil, await host.isStopped(runner: value.runner) { result.runnerStop = .graceful }
     return result
   }
 
   /// Keeps the stops, and the revision unless the program differs.
-  private func redefining(_ present: Service?, as wanted: Service) throws(JSONRPCError) -> Service {
+  /// - Parameter renewsSecrets: whether a secret that has changed makes a new revision too.
+  private func redefining(_ present: Service?, as wanted: Service, renewsSecrets: Bool = false) throws(JSONRPCError)
+    -> Service
+  {
     guard let present else { return wanted }
-    guard present.runner == wanted.runner else {
-      throw DefinitionKind.service.conflict(
-        present.key, "has the runner \"\(present.runner)\"; delete the service to change that")
-    }
+    try Self.requireSameRunner(present, wanted)
     let program = wanted.current.program
     var result = present
-    if !program.isSame(as: present.current.program) || wanted.changesShell(of: present) {
+    if !program.isSame(as: present.current.program) || wanted.changesShell(of: present)
+      || renewsSecrets && !staleSecrets(of: present).isEmpty
+    {
       result = present.revised(to: program, isSettled: directory.isSettled(present), at: .now)
     } else if program.job.rules.strict == false {
       // The copies of an earlier release stay as they are, but later revisions must know the choice.
-      result.current = ServiceRevision(id: present.current.id, number: present.current.number, program: program)
+      result.current.program = program
     }
     if program.resources != present.current.program.resources { result.sizedAt = wanted.sizedAt }
     (result.nodes, result.count) = (wanted.nodes, wanted.count)
@@ -230,6 +236,12 @@ package struct ServiceWriter: Sendable {
     result.healthyAfterSeconds = wanted.healthyAfterSeconds
     result.pin.move(to: wanted.pin.node, site: directory.site(of: present))
     return result
+  }
+
+  static func requireSameRunner(_ present: Service, _ wanted: Service) throws(JSONRPCError) {
+    guard present.runner != wanted.runner else { return }
+    throw DefinitionKind.service.conflict(
+      present.key, "has the runner \"\(present.runner)\"; delete the service to change that")
   }
 
   private func requireRunnable(_ value: Service) async throws {
@@ -270,7 +282,9 @@ extension ServiceWriter: DefinitionWriter {
   func stored() -> [Service] { directory.all }
   func configured() -> [ExactText] { [] }
 
-  func completed(_ value: Service, over present: Service?, in plan: ApplyPlan) -> Service {
+  func completed(_ given: Service, over present: Service?, in plan: ApplyPlan) -> Service {
+    var value = given
+    if let present, !given.statesCount { value.count = present.count }
     if let release = plan.releases.wanted[value.runner] {
       return value.starting(with: release.share(of: value.current.program))
     }
@@ -295,7 +309,7 @@ extension ServiceWriter: DefinitionWriter {
       plan.warnings.append("service \(value.name) could not run on this node: \(problem)")
     }
     try requireKnownNode(of: value)
-    return try await redefining(present, as: supported(value))
+    return try await redefining(present, as: supported(value), renewsSecrets: true)
   }
 
   func apply(_ values: [Service], _ access: any CatalogAccess) async throws {
@@ -309,7 +323,7 @@ extension ServiceWriter: DefinitionWriter {
     try await records.change([.service], each: values.map(\.key)) { (subject, known, _) throws(JSONRPCError) in
       let present = Service(known)
       try DefinitionKind.service.requireAccess(to: known, isReadable: present != nil, access)
-      let body = try redefining(present, as: wanted[subject.name]!).body
+      let body = try body(of: redefining(present, as: wanted[subject.name]!, renewsSecrets: true), over: present)
       return known?.body == body ? nil : .set(body: body)
     }
   }

@@ -36,6 +36,8 @@ package struct Template: Sendable {
   let size: RunSize
   /// That of its `Tenure`, which the directory supplies.
   var generation: Int64 = 0
+  /// The id of the release that each runner's steps keep; see `TemplateDirectory.runnable`.
+  var releases: [RunnerName: String] = [:]
   /// One job of each step, with default or empty values. Only `validated` sets them.
   var samples: [Job] = []
   /// Whether its jobs get the defaults of new work. The record then has the member `rules`.

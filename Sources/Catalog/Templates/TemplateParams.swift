@@ -7,9 +7,14 @@ import JobModel
 
 extension Template {
   package init?(_ record: Record?) {
-    guard let record, !record.isRemoved, let object = (try? JSON.parse(record.body))?.objectValue,
-      let template = try? Template.parse(Params(object), name: TemplateName(trusted: record.name.rawValue))
-    else { return nil }
+    guard let record, !record.isRemoved, let json = try? JSON.parse(record.body) else { return nil }
+    self.init(name: TemplateName(trusted: record.name.rawValue), record: json)
+  }
+
+  init?(name: TemplateName, record: JSON) {
+    guard let object = record.objectValue, let template = try? Template.parse(Params(object), name: name) else {
+      return nil
+    }
     self = template
     hasDefaults = object["rules"] != nil
   }

@@ -55,7 +55,9 @@ extension Template {
       }
       var fields = member.job
       let job = try Params(fields, path: member.step.map { "steps.\($0)" } ?? "job").asJob(defaults: hasDefaults)
-      jobs.append(job.reading(from: readable).changingOptions { ($0.runMark, $0.trace) = (mark, trace) })
+      let marked = job.reading(from: readable).changingOptions { ($0.runMark, $0.trace) = (mark, trace) }
+      let release = hasSteps && job.executor != .task ? releases[job.runner] : nil
+      jobs.append(release == nil ? marked : marked.with(release: release))
       // A node of version 0.5.0 must get the same digest for the same run.
       fields["array_size"] = Optional.none
       digests += SHA256.digest(JSON.object(fields).serialized())

@@ -25,6 +25,15 @@ package struct TemplateWriter: Sendable {
     return found
   }
 
+  /// Like `template`, for one that is about to run.
+  package func runnable(_ name: TemplateName, _ access: any CatalogAccess) async throws(JSONRPCError) -> Template {
+    _ = try template(name, access)
+    guard let found = try await directory.runnable(name), found.runners.allSatisfy(access.allows) else {
+      throw .notFound("template", name.rawValue)
+    }
+    return found
+  }
+
   /// Creates or replaces a template. Repeating the call changes nothing.
   package func set(_ params: Params, _ access: any CatalogAccess) async throws -> (Template, warning: String?) {
     let wanted = try await Template.checked(params)

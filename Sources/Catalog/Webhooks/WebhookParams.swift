@@ -10,9 +10,13 @@ extension StoredWebhook {
   package static let fields = [
     "url", "signing_secret", "format", "events", "runner", "caller_id", "allow_private", "ca", "from", "to",
   ]
-  package static let defaultEvents = ["problem.opened", "problem.resolved", "schedule.missed", failedRuns]
+  package static let defaultEvents = [
+    "problem.opened", "problem.resolved", "schedule.missed", failedRuns, "deployment.failed",
+  ]
   package static let eventNames =
-    defaultEvents + ["schedule.failing", "node.failed", "job.completed", "job.failed", "job.timeout"]
+    defaultEvents + [
+      "deployment.succeeded", "schedule.failing", "node.failed", "job.completed", "job.failed", "job.timeout",
+    ]
 
   /// - Parameter present: supplies the fields that `changes` omits. A null resets a field.
   init(_ changes: Params, over present: StoredWebhook? = nil) throws(JSONRPCError) {

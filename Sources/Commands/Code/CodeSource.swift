@@ -9,6 +9,8 @@ struct CodeSource {
   let directory: String
   private let include: [String]
   private let exclude: [String]
+  /// The patterns of `install.files`.
+  private let installed: [String]
   private let report: FileReport
   /// The position of the field `code` in the parameters of `config.apply`.
   private let path: String
@@ -26,6 +28,7 @@ struct CodeSource {
       return value.strings ?? []
     }
     (include, exclude) = (patterns("include"), patterns("exclude"))
+    installed = (given["install"]?["files"]?.strings ?? []).filter(PathPattern.isInside)
     guard let from = given["from"] else { return nil }
     guard let text = from.stringValue, !text.isEmpty, !text.hasZeroByte, given["id"] == nil else {
       report.add(
@@ -41,22 +44,32 @@ struct CodeSource {
     directory.isExactly(other.directory) && include == other.include && exclude == other.exclude
   }
 
-  /// Finds the files, and names the keys that it leaves out. Returns `nil` after adding an error to the file's report.
-  func scan(limits: FileLimits, definitionFiles: [String], secretFiles: [String]) -> FileScan? {
+  /// Finds the files, and names what it leaves out unasked. Returns `nil` after adding errors to the file's report.
+  func scan(limits: FileLimits, ownFiles: [String], secretFiles: [String]) -> CodeScan.Outcome? {
+    let found: CodeScan.Outcome
     do throws(FileError) {
       let filter = try CodeFilter(
-        directory, include: include, exclude: exclude, definitionFiles: definitionFiles, secretFiles: secretFiles,
-        ignoredPaths: GitIgnores.paths)
-      let (files, withheld) = try CodeScan.run(filter, limits: limits)
-      if !withheld.isEmpty {
-        StandardStreams.error(
-          "note: the code of runner \(runner) leaves out what may hold keys: \(listing(withheld, atMost: 10)); "
-            + "name such a file in code.include to send it, or in code.exclude to silence this\n")
-      }
-      return files
+        directory, include: include, exclude: exclude, ownFiles: ownFiles, secretFiles: secretFiles, lister: Git.listing
+      )
+      found = try CodeScan.run(filter, installed: installed, limits: limits)
     } catch {
       report.add("\(path).from", ": \(error)")
       return nil
     }
+    guard found.refusals.isEmpty else {
+      report.add("\(path).from", all: found.refusals.map { ": \($0)" })
+      return nil
+    }
+    if !found.withheld.isEmpty {
+      StandardStreams.error(
+        "note: the code of runner \(runner) leaves out what may hold keys: \(listing(found.withheld, atMost: 10)); "
+          + "name such a file in code.include to send it, or in code.exclude to silence this\n")
+    }
+    if !found.droppedDeep.isEmpty {
+      StandardStreams.error(
+        "note: code.exclude of runner \(runner) also leaves out the tracked directories "
+          + "\(listing(found.droppedDeep, atMost: 10)); begin a pattern with / to match only at the top\n")
+    }
+    return found
   }
 }

@@ -10,22 +10,23 @@ struct CodeUploads {
   private var trees: [ExactText: (files: FileScan, id: String)] = [:]
 
   /// Reads the code, and gives `definitions` its ids.
-  /// - Parameter keyFile: the file with the caller's API key.
-  init(for definitions: inout AppliedFiles, keyFile: String?, at node: NodeConnection) async throws {
+  /// - Parameter credentials: the files with which this program connects.
+  init(for definitions: inout AppliedFiles, credentials: [String], at node: NodeConnection) async throws {
     if definitions.codeSources.isEmpty { return }
     let limits: FileLimits
     do throws(ClientError) { limits = try await node.client.fileLimits() } catch {
       throw node.failure(error, calling: "node.features")
     }
-    let secretFiles = definitions.secretFiles + [keyFile].compactMap(\.self)
     for source in definitions.codeSources {
-      guard var files = source.scan(limits: limits, definitionFiles: definitions.paths, secretFiles: secretFiles) else {
-        continue
-      }
+      guard
+        let found = source.scan(
+          limits: limits, ownFiles: definitions.paths + credentials, secretFiles: definitions.secretFiles)
+      else { continue }
+      var files = found.files
       do { try await files.nameChunks() } catch { throw CommandFailure.usage("runner \(source.runner): \(error)") }
       let id = FileSet(files.namedTree, of: RunnerName(trusted: source.runner)).id
       trees[ExactText(source.runner)] = (files, id)
-      definitions.setCode(id, of: source.runner)
+      definitions.setCode(id, links: found.links, of: source.runner)
     }
     try definitions.requireValid()
   }

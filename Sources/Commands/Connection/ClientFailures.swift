@@ -74,6 +74,10 @@ extension CommandFailure {
     }
     self.init(message: text, hints: hints, status: .refused, code: code)
     job = data?["job"]?.stringValue
+    if code == ErrorCode.conflict, let other = data, other["deployment"] != nil, other["by"] != nil {
+      runningDeployment =
+        "deployment \(other[cell: "number"]) of runner \(other[cell: "runner"]) by \(other[cell: "by"])"
+    }
   }
 
   /// Whether the node has refused a method or a parameter because it does not know the name.

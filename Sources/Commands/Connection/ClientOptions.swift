@@ -77,6 +77,13 @@ struct ClientOptions: ParsableArguments {
     return .seconds(seconds)
   }
 
+  /// The files with the key and the certificates, as the options or the variables name them.
+  var credentialFiles: [String] {
+    let environment = processEnvironment()
+    return [secretFile, caFile, tlsCertificate, tlsKey].compactMap(\.self)
+      + ["HERO_CA_FILE", "HERO_TLS_CERTIFICATE", "HERO_TLS_KEY"].compactMap { environment[$0] }
+  }
+
   func namedEndpoints(_ environment: [String: String]) -> [String] {
     if !endpoint.isEmpty { return endpoint }
     return (environment["HERO_ENDPOINTS"] ?? "").split(separator: ",").map { trimmed($0) }.filter { !$0.isEmpty }

@@ -59,16 +59,29 @@ struct AppliedFiles {
     if !files.allSatisfy(\.report.isEmpty) { _ = try check() }
   }
 
-  var paths: [String] { files.compactMap(\.path) }
-  var hasCode: Bool { fields["runners"]?.elements.contains { $0["code"] != nil } == true }
+  /// The files themselves, and their files of variables.
+  var paths: [String] { files.compactMap(\.path) + files.flatMap(\.report.envFiles) }
+  /// The directory whose commit is deployed.
+  var origin: String? { codeSources.first?.directory ?? files.first { $0.path != nil }?.directory }
+  private var runners: [JSON] { fields["runners"]?.elements ?? [] }
+  var hasCode: Bool { runners.contains { $0["code"] != nil } }
+  func hasCode(of runner: JSON?) -> Bool { runners.contains { $0["name"] == runner && $0["code"] != nil } }
+
+  /// Whether it has services, or variables that restart them.
+  var hasPrograms: Bool {
+    fields["services"] != nil || runners.contains { runner in RunnerVariables.fields.contains { runner[$0] != nil } }
+  }
 
   /// Throws the errors that the files' reports have collected.
   func requireValid() throws(CommandFailure) { try FileReport.requireValid(files.map(\.report)) }
 
-  mutating func setCode(_ id: String, of runner: String) {
+  mutating func setCode(_ id: String, links: [ExactText: String], of runner: String) {
     let entries = (fields["runners"]?.elements ?? []).map { entry -> JSON in
       guard entry["name"] == .string(runner), var object = entry.objectValue else { return entry }
       object.set(.string(id), at: ["code", "id"])
+      for (path, text) in links.sorted(by: { $0.key < $1.key }) {
+        object.set(.string(text), at: ["code", "links", path.rawValue])
+      }
       return .object(object)
     }
     fields["runners"] = .array(entries)

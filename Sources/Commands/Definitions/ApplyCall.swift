@@ -10,20 +10,32 @@ struct ApplyCall {
   /// The parameters of every call, besides the definitions.
   var options: JSONObject
 
-  /// Sends a call that continues an earlier one. It is repeated through a failover.
-  func resend(isServicesOnly: Bool, isDryRun: Bool = false) async throws(CommandFailure) -> JSON {
-    var call = self
-    call.options["dry_run"] = .bool(isDryRun)
-    // Pruning refuses a busy runner, which says nothing about the other entries.
-    if isDryRun { (call.options["prune"], call.options["disown"]) = (false, .none) }
-    return try await node.outlastingFailover { () async throws(CommandFailure) in
-      try await call.send(isServicesOnly: isServicesOnly)
+  private static let mostUploads = 5
+
+  /// Uploads the code that the node lacks. The files may be lost with their runner's owner, and are then sent again.
+  /// - Parameter terms: the parameter `deploy`, which gets a new id.
+  func send(deploying terms: JSONObject?, _ uploads: CodeUploads) async throws(CommandFailure) -> JSON {
+    guard var terms else { return try await send(options) }
+    terms["id"] = .string(DeploymentPlan.Terms().id)
+    let options = options.overridden(by: ["deploy": .object(terms)])
+    let first = try await send(options)
+    var latest = first
+    for count in 1...Self.mostUploads {
+      guard let missing = latest["missing_code"]?.strings else { break }
+      do throws(CommandFailure) {
+        for runner in missing { try await uploads.upload(for: runner, to: node) }
+      } catch { guard NodeConnection.isTemporary(error), count < Self.mostUploads else { throw error } }
+      latest = try await node.outlastingFailover { () async throws(CommandFailure) in try await send(options) }
     }
+    guard latest["missing_code"] == nil else { throw .failed("the uploaded code keeps getting lost") }
+    // The first call has made the webhooks and the new runners, so only its result has all changes.
+    var result = first.objectValue ?? [:]
+    (result["missing_code"], result["deployment"]) = (.none, latest["deployment"])
+    return .object(result)
   }
 
-  func send(isServicesOnly: Bool) async throws(CommandFailure) -> JSON {
+  private func send(_ options: JSONObject) async throws(CommandFailure) -> JSON {
     var params = definitions.fields.overridden(by: options)
-    if isServicesOnly { params["services_only"] = true }
     // A node prunes these kinds only if it gets their lists.
     for kind in DefinitionKind.all where !kind.isKnownToAllClients && !params.keys.contains(kind.list) {
       params[kind.list] = kind.isSingle ? JSON.object(JSONObject()) : JSON.array([])

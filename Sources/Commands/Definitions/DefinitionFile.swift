@@ -36,7 +36,7 @@ struct DefinitionFile {
     self.kind = kind ?? (document["steps"] == nil ? .definitions : .pipeline)
     // Such keys may hold anchors, or name the schema for an editor.
     let members = document.members.filter { !$0.key.hasPrefix("x-") && $0.key != "$schema" }
-    let translator = FileTranslator(types: FieldTypes(of: document), report: report)
+    let translator = FileTranslator(types: FieldTypes(of: document), report: report, directory: directory)
     if self.kind == .pipeline {
       fields = translator.object(members, .pipeline, path: "", at: .init(path: "", line: nil))
     } else {

@@ -5,7 +5,7 @@ import Terminal
 
 /// `apply --check`: validates files for `apply`, and pipelines, without a node.
 enum FileCheck {
-  static func run(_ paths: [String], printsJSON: Bool) async throws(CommandFailure) {
+  static func run(_ paths: [String], credentials: [String], printsJSON: Bool) async throws(CommandFailure) {
     let files = try paths.map { (path) throws(CommandFailure) in try DefinitionFile(path, as: nil) }
     var (contents, unchecked): ([String], [String]) = ([], [])
     var runners: Set<String> = []
@@ -26,10 +26,8 @@ enum FileCheck {
         contents.append(kind.isSingle ? kind.list : counted(entries.elements.count, kind.noun))
       }
       // The cluster's limits are unknown here.
-      var limits = FileLimits()
-      (limits.bytes, limits.count) = (1 << 40, 1_000_000)
       for source in merged.codeSources {
-        _ = source.scan(limits: limits, definitionFiles: merged.paths, secretFiles: merged.secretFiles)
+        _ = source.scan(limits: .widest, ownFiles: merged.paths + credentials, secretFiles: merged.secretFiles)
       }
       if !merged.codeSources.isEmpty {
         unchecked.append("whether the code fits jobs.max_files and jobs.max_file_bytes")

@@ -21,8 +21,10 @@ struct FileKey: Sendable {
     case commas
     /// As their flags take them.
     case backoff, limit, rate, unique, check, time, retries, sources, secretFile
+    /// One or several paths of files with variables.
+    case envFile
     /// Mappings with keys of their own.
-    case job, steps, code
+    case job, steps, code, install
   }
 
   /// Where the API has it; dots lead into objects.
@@ -34,7 +36,8 @@ struct FileKey: Sendable {
   /// - Parameter names: separated by spaces. The field's name is one too, unless it is nested.
   init(_ field: String, _ names: String = "", _ shape: Shape = .plain) {
     let given = names.split(separator: " ").map(String.init)
-    self.names = given + (given.contains(field) || field.contains(".") || shape == .secretFile ? [] : [field])
+    self.names =
+      given + (given.contains(field) || field.contains(".") || [.secretFile, .envFile].contains(shape) ? [] : [field])
     (self.field, self.shape) = (field, shape)
   }
 
@@ -88,7 +91,8 @@ extension FileSection {
   /// The keys of the job fields that a file may spell otherwise than the API. Any other field is its own key.
   private static let jobSpellings: [String: [FileKey]] = [
     "payload": [FileKey("payload", "command cmd run", .command), FileKey("file")],
-    "timeout": [FileKey("timeout", "", .duration)], "env_vars": [FileKey("env_vars", "env environment", .pairs)],
+    "timeout": [FileKey("timeout", "", .duration)],
+    "env_vars": [FileKey("env_vars", "env environment", .pairs), FileKey("env_vars", "env_file", .envFile)],
     "caller_id": [FileKey("caller_id", "caller_id caller")],
     "context_id": [FileKey("context_id", "context_id context")],
     "run_at": [FileKey("run_at", "", .time)], "start_before": [FileKey("start_before", "", .time)],
@@ -123,7 +127,7 @@ extension FileSection {
     "ports expose networks": "no port is allocated; a program listens on its node's address",
     "script commands exec exec_start entrypoint program shell": "write command: TEXT, or file: PATH for a local script",
     "cpus cpu memory mem mem_limit gpus gpu": "write resources: {cpus: 2, memory: 4GiB, gpus: 1}",
-    "env_file secrets secret":
+    "secrets secret":
       "write secret_env: {VARIABLE: NAME} for a value from `secret set NAME --runner RUNNER`, or env for plain values",
     "queue group": "write runner: NAME",
     "on_failure on_error notify alert alerts email mailto":
@@ -156,21 +160,26 @@ extension FileSection {
       "node":
         "write require: node=NAME to run its jobs only there, or prefer: node=NAME to let them move if it is down",
       "timeout": "write default_timeout", "parallel parallelism slots max_concurrency": "write concurrency: N",
-      "from prepare before_update": "move it into code: {…}", "directory source": "write code: {from: DIRECTORY}",
+      "from install prepare before_update": "move it into code: {…}",
+      "directory source": "write code: {from: DIRECTORY}",
     ])
 
   static let code = FileSection(
     "runner's code",
     [
       FileKey("from"), FileKey("include", "", .list), FileKey("exclude", "", .list), FileKey("id"),
-      FileKey("prepare", "", .command), FileKey("before_update", "", .command), FileKey("executor"),
+      FileKey("links", "", .pairs), FileKey("install", "", .install), FileKey("prepare", "", .command),
+      FileKey("before_update", "", .command), FileKey("executor"),
       FileKey("timeout", "", .duration), FileKey("strict"),
     ] + jobKeys(RunnerVariables.fields),
     advice: [
-      "path directory source context": "write from: DIRECTORY", "build install setup": "write prepare: COMMAND",
+      "path directory source context": "write from: DIRECTORY", "build setup": "write prepare: COMMAND",
       "migrate migration release": "write before_update: COMMAND", "ignore": "write exclude: PATTERN",
       "git repository url": "check the repository out, and write from: DIRECTORY",
     ])
+
+  static let install = FileSection(
+    "code's install", [FileKey("files", "files file", .list), FileKey("command", "command cmd run", .command)])
 
   static let scheduledJob = FileSection("schedule's job", scheduledJobKeys)
 

@@ -17,6 +17,8 @@ final class FileReport {
   private var seen: Set<ExactText> = []
   /// Follow the errors, if there are any.
   var hints: [String] = []
+  /// The paths that `env_file` has named.
+  var envFiles: [String] = []
 
   /// False for JSON, which programs write, and in which text cannot be tagged as meant literally.
   var hasTags = true
@@ -62,6 +64,12 @@ final class FileReport {
   /// Keeps only the first error about a place, because a later one is usually its consequence.
   func add(_ place: Place, _ remark: String) {
     if seen.insert(ExactText(place.path)).inserted { errors.append((place.line ?? 0, describe(place, remark))) }
+  }
+
+  /// Adds errors about a field that are independent of each other.
+  func add(_ field: String, all remarks: [String]) {
+    let place = place(of: field)
+    errors += remarks.map { (place.line ?? 0, describe(place, $0)) }
   }
 
   /// Drops later errors about a place.

@@ -19,7 +19,7 @@ struct FileSchema {
     "exclude": "Patterns of files to leave out of an upload.", "stdin": "A local file for standard input.",
     "sequential": "Whether each step waits for those above it, besides its own dependencies. Default: true.",
     "from": "The directory with a runner's code, relative to this file.",
-    "include": "Paths or patterns to send although Git ignores them or they look like keys.",
+    "include": "Paths or patterns to send although they are ignored, untracked or like keys.",
     "code": "The code that each node prepares, and in which the runner's jobs and services start.",
     "failover": "Whether a service with a directory may start on another node, without its files.",
     "ca_file": "A local file with the receiver's CA.",
@@ -38,6 +38,7 @@ struct FileSchema {
       ("webhooks", .webhook, [parameters(of: "webhook.create")]),
       ("scheduled_job", .scheduledJob, job), ("template_job", .templateJob, job), ("step", .step, job),
       ("pipeline", .pipeline, job), ("code", .code, [api["components"]?["schemas"]?["RunnerCode"] ?? .null]),
+      ("install", .install, [api["components"]?["schemas"]?["RunnerCode"]?["properties"]?["install"] ?? .null]),
     ]
     var definitions = JSONObject()
     for (name, section, schemas) in sources {
@@ -95,7 +96,9 @@ struct FileSchema {
       case .plain where section == "templates" && key.field == "params": [["type": "object"]]
       case .plain where key.field == "sequential": [loosened(["type": "boolean"])]
       case .plain, .secretFile: [own]
-      case .list where section == "code": [Self.text, Self.texts]
+      case .list where section == "code" || section == "install": [Self.text, Self.texts]
+      case .envFile: [Self.text, Self.texts]
+      case .install: [Self.reference("install")]
       case .code: [Self.text, Self.reference("code")]
       case .duration: [["type": ["number", "string"], "pattern": "^(none$|[ .0-9])"]]
       case .retries: [["type": ["integer", "string"], "pattern": "^[0-9]+$", "minimum": 0]]
@@ -115,6 +118,7 @@ struct FileSchema {
     let prefersAPI = section == "code" || section == "webhooks" && key.field == "from"
     let general = Self.descriptions[String(key.field.trimmingPrefix("job."))].map(JSON.string)
     schema["description"] = prefersAPI ? api?["description"] ?? general : general ?? api?["description"]
+    if key.shape == .envFile { schema["description"] = "Files of NAME=VALUE lines, relative to this file. env wins." }
     return .object(schema)
   }
 

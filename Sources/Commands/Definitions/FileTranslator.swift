@@ -9,6 +9,8 @@ struct FileTranslator {
 
   let types: FieldTypes
   let report: FileReport
+  /// What paths are relative to.
+  let directory: String
 
   /// A key that was written, with its field relative to the entry.
   private struct Setting {
@@ -18,7 +20,9 @@ struct FileTranslator {
     let place: Place
 
     /// Whether it adds to what another key sets, and so comes after it.
-    var isAddition: Bool { key.shape == .retries || field.hasSuffix("unique.for") || field.hasPrefix("check.") }
+    var isAddition: Bool {
+      key.shape == .retries || key.shape == .envFile || field.hasSuffix("unique.for") || field.hasPrefix("check.")
+    }
   }
 
   /// - Parameter path: the entry's path in the API's parameters; empty for a whole file.
@@ -36,6 +40,10 @@ struct FileTranslator {
           object.set(value, at: steps)
           written[field] = setting.place
           if !isImplied { report.note(Self.join(path, field), at: setting.place) }
+        } else if setting.key.shape == .envFile {
+          // The variables that are written in the entry itself win.
+          guard let own = object.value(at: steps)?.objectValue, let read = value.objectValue else { continue }
+          object.set(.object(JSONObject(members: read.members.filter { own[$0.key] == nil } + own.members)), at: steps)
         } else if !isImplied {
           let other = written[field].map { " \($0.path)" } ?? " another key"
           report.add(setting.place, ": conflicts with\(other); keep one of them")
@@ -112,6 +120,11 @@ struct FileTranslator {
       let fields = object(setting.value.members, .code, path: Self.join(path, setting.field), at: setting.place)
       return [(setting.field, setting.value.text.map { ["from": .string($0)] } ?? .object(fields))]
     }
+    if setting.key.shape == .install, case .mapping(let members) = setting.value {
+      return [
+        (setting.field, .object(object(members, .install, path: Self.join(path, setting.field), at: setting.place)))
+      ]
+    }
     if report.hasTags,
       let (path, remark) = UnevaluatedText.fault(
         in: setting.value, of: setting.key, field: Self.lastName(of: setting.key))
@@ -170,6 +183,9 @@ struct FileTranslator {
       throw .usage("expected amounts without a further level, such as {cpus: 0.5, memory: 128MiB}")
     case (.sources, let text) where (text ?? words.first)?.utf8.contains(UInt8(ascii: "=")) == true:
       return try Self.pairs(text.map { [$0] } ?? words)
+    case (.envFile, let text) where text != nil || isListOfText: return try variables(in: text.map { [$0] } ?? words)
+    case (.envFile, _): throw .usage("expected a path, or a list of paths")
+    case (.install, _): throw .usage("expected a mapping such as {files: [requirements.txt], command: COMMAND}")
     case (.list, _?): return types.json(.list([value]), field: field)
     case (.commas, let text?):
       return types.json(.list(FlagValue.list(text).map { .scalar($0, isPlain: false) }), field: field)
@@ -193,6 +209,17 @@ struct FileTranslator {
       return .object(RetryFlags.fields(retries: count))
     default: return types.json(value, field: field)
     }
+  }
+
+  /// A later file wins.
+  private func variables(in files: [String]) throws(CommandFailure) -> JSON {
+    var variables = JSONObject()
+    for file in files {
+      let path = file.hasPrefix("/") ? file : "\(directory)/\(file)"
+      variables = variables.overridden(by: try EnvFile.read(path))
+      report.envFiles.append(path)
+    }
+    return .object(variables)
   }
 
   /// A value may be a secret, so no error quotes it.

@@ -11,7 +11,7 @@ struct WebhookFields: ParsableArguments {
   @Option(help: "The format of HTTP requests: standard (JSON, the default) or slack.") var format: String?
   @Option(
     help: ArgumentHelp(
-      "An event to deliver: \(StoredWebhook.eventNames.joined(separator: ", ")). Repeatable. (default: the first four)")
+      "An event to deliver: \(StoredWebhook.eventNames.joined(separator: ", ")). Repeatable. (default: the first five)")
   )
   var event: [String] = []
   @Option(name: .shortAndLong, help: "Report only this runner's jobs and schedules.", completion: .runnerName)

@@ -47,6 +47,8 @@ struct GroupOptions: ParsableArguments {
       "With --resume: also rerun this step and its dependents, even if they completed; may be repeated.",
       valueName: "step"))
   var from: [String] = []
+  @Flag(help: "With --resume: also keep the steps that completed under another release of their runner.")
+  var keepCompleted = false
   @Flag(help: "With --resume: print what would be kept, run and discarded, and change no job.") var dryRun = false
   @Flag(help: "With --resume: rerun steps that have or may have completed without asking.") var yes = false
 
@@ -66,7 +68,10 @@ struct GroupOptions: ParsableArguments {
       throw ValidationError(
         "\(flag) cannot be combined with --template, which defines the jobs; pass values with --param")
     }
-    for (flag, isGiven) in [("--yes", yes), ("--dry-run", dryRun), ("--from", !from.isEmpty)] where isGiven && !resume {
+    let choices = [
+      ("--yes", yes), ("--dry-run", dryRun), ("--from", !from.isEmpty), ("--keep-completed", keepCompleted),
+    ]
+    for (flag, isGiven) in choices where isGiven && !resume {
       let check =
         flag == "--dry-run" && pipeline != nil ? "; `hero-supervisor apply --check -f FILE` validates a pipeline" : ""
       throw ValidationError("\(flag) needs --resume\(check)")
@@ -108,7 +113,8 @@ struct GroupOptions: ParsableArguments {
   /// Builds the jobs and uploads their files, or starts a template. Returns `nil` for a plain job, and after
   /// `--dry-run`.
   func group(_ fields: JobFields, _ client: ClientOptions) async throws(CommandFailure) -> JobGroup? {
-    let choices = Resumption.Choices(isConfirmed: yes, isDryRun: dryRun, printsJSON: client.json, from: from)
+    let choices = Resumption.Choices(
+      isConfirmed: yes, isDryRun: dryRun, printsJSON: client.json, from: from, keepsCompleted: keepCompleted)
     if let name = self.template {
       var call = try TemplateCall(name, parameters: param, id: runID(fields), callerID: fields.flags.caller, client)
       try await call.setOptions(fields, resumes: resume)

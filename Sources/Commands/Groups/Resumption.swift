@@ -12,6 +12,7 @@ struct Resumption: Sendable {
     let printsJSON: Bool
     /// The steps, or members of array steps, that run again in any case.
     let from: [String]
+    let keepsCompleted: Bool
   }
 
   let node: NodeConnection
@@ -46,6 +47,7 @@ struct Resumption: Sendable {
         hints: ["wait for it, or stop it with `hero-supervisor job stop \(shellWord(target))`"],
         status: .refused)
     }
+    try requireChoice(about: plan.ofOtherReleases)
     let report = ResumeReport(plan: plan, run: run, knowsRoster: roster != nil)
     if !choices.isDryRun { StandardStreams.error(report.text) }
     let needsConsent = !choices.isConfirmed && !choices.isDryRun
@@ -63,6 +65,15 @@ struct Resumption: Sendable {
     }
     for stage in plan.deletions { try await delete(stage) }
     return Set(plan.kept.map(\.rawValue))
+  }
+
+  /// Only the user knows whether the results of other code or variables still stand.
+  private func requireChoice(about steps: [JobID]) throws(CommandFailure) {
+    if steps.isEmpty || choices.keepsCompleted || !choices.from.isEmpty { return }
+    let text = "these steps of \(quoted(run.prefix)) have completed under another release: \(run.names(steps))"
+    if choices.isDryRun { return StandardStreams.error("note: \(text)\n") }
+    throw .usage(
+      text, hints: ["pass --keep-completed if their results still stand, or --from STEP to repeat from there"])
   }
 
   /// Returns the jobs that `--from` names.
@@ -97,18 +108,31 @@ struct Resumption: Sendable {
     try await found.fetch(["context_id": .string(run.context), "fields": ["env_vars"]], from: node)
     try found.requireAll(of: run.prefix)
     let ids = Set(found.jobs.filter(isStep).map { $0[cell: "id"] }).union(wanted.map(\.id.rawValue))
-    let answers = await ids.sorted().concurrentMap(atOnce: Self.maximumConcurrent) { id in
-      await Result.of { () async throws(CommandFailure) in try await storedJob(id) }
+    var releases: [RunnerName: JSON] = [:]
+    for runner in Set(wanted.map(\.runner)) {
+      // A key that may only run a template cannot read its runners.
+      releases[runner] = await node.lookUp("runner.get", name: runner.rawValue).map { $0["release"] ?? .null }
+    }
+    let answers = await ids.sorted().concurrentMap(atOnce: Self.maximumConcurrent) { [releases] id in
+      await Result.of { () async throws(CommandFailure) in try await storedJob(id, beside: releases) }
     }
     return try answers.map { (answer) throws(CommandFailure) in try answer.get() }.compactMap { $0 }
   }
 
-  private func storedJob(_ id: String) async throws(CommandFailure) -> ResumePlan.Stored? {
+  /// - Parameter releases: the current one of each runner, or null.
+  private func storedJob(_ id: String, beside releases: [RunnerName: JSON]) async throws(CommandFailure) -> ResumePlan
+    .Stored?
+  {
     guard let job = try await node.existingJob(id) else { return nil }
     try requireOwn(job)
     guard let status = JobStatus(exactly: job[cell: "status"]) else { throw .unexpected("job.get", job) }
     var stored = ResumePlan.Stored(try comparable(job.objectValue ?? [:]), status)
     guard status == .completed else { return stored }
+    // The attempts of a worker name no release.
+    let attempt = job["attempts"]?.elements.last
+    if let current = releases[stored.job.runner], stored.job.executor != .echo, attempt?["worker"] == nil {
+      stored.hasOtherRelease = attempt?["release"] ?? .null != current
+    }
     let history = try await node.call("job.history", ["job_id": .string(id)]).elements
     stored.formerEnds = Array(
       history.compactMap { JobStatus(exactly: $0[cell: "status"]) }.filter(\.isFinal).dropLast())

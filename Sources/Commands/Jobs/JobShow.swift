@@ -22,13 +22,18 @@ struct JobShow: AsyncParsableCommand {
     let job = try await node.expectingJob(id) { try await node.details(ofJob: id) }
     if client.json { return StandardStreams.out(json: job) }
     let timeout = job["timeout"] == nil ? "-" : await node.timeoutText(of: job)
-    StandardStreams.out(table: Self.text(job, timeout: timeout, output: await Self.lastOutput(of: job, on: node)))
+    let output = await Self.lastOutput(of: job, on: node)
+    StandardStreams.out(table: Self.text(job, timeout: timeout, output: output))
     if Self.endedByItself(job), let fields = job.objectValue {
       for reason in await node.settingWarnings(.flags, { [$0.retries(of: fields)].compactMap(\.self) }) {
         StandardStreams.out("\nnot retried: \(reason.printable())\n")
       }
     }
     if let note = await Self.changeOfRelease(before: job, on: node) { StandardStreams.error("note: \(note)\n") }
+    if await Self.mayHaveMetReadOnlyCode(job, output: output, on: node) {
+      StandardStreams.error(
+        "note: it ran in its runner's code, and that directory is read-only; let it write to $HERO_WORKSPACE\n")
+    }
     var failed = job
     if let step = job["failed_step"]?["id"]?.stringValue {
       failed = (try? await node.silent.details(ofJob: step)) ?? job
@@ -51,7 +56,7 @@ struct JobShow: AsyncParsableCommand {
 
   private static func release(of job: JSON) -> String? { job["attempts"]?.elements.last?["release"]?.stringValue }
 
-  /// Each step gets the release that is current at its start, so a deployment can fall between two steps.
+  /// A deployment can fall between a job and its dependency, unless both are steps of one pipeline.
   private static func changeOfRelease(before job: JSON, on node: NodeConnection) async -> String? {
     guard let own = release(of: job) else { return nil }
     for id in job["after"]?.strings?.prefix(10) ?? [] {
@@ -61,6 +66,19 @@ struct JobShow: AsyncParsableCommand {
       return "it ran with release \(own), but job \(id) before it with release \(other)"
     }
     return nil
+  }
+
+  /// Some programs exit without a word if they cannot write their log beside their project.
+  private static func mayHaveMetReadOnlyCode(_ job: JSON, output: [String], on node: NodeConnection) async -> Bool {
+    guard job["status"] == "failed", endedByItself(job), release(of: job) != nil, job["directory"] == nil,
+      let error = job["result"]?["error"]?.stringValue
+    else { return false }
+    let isSilent = output.isEmpty && !error.contains(": ") && !error.contains("\n")
+    let isDenied = (output + [error]).contains {
+      $0.contains("Permission denied") || $0.contains("Read-only file system")
+    }
+    guard isSilent || isDenied else { return false }
+    return await node.lookUp("runner.get", name: job[cell: "runner"])?["code"] != nil
   }
 
   /// Whether the job failed in a way that `retry_on` could match.

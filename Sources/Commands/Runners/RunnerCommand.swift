@@ -15,7 +15,8 @@ struct RunnerCommand: ParsableCommand {
     subcommands: [
       RunnerRegister.self, RunnerList.self, RunnerShow.self, RunnerStatusCommand.self,
       RunnerStart.self, RunnerStop.self,
-      RunnerMove.self, RunnerPause.self, RunnerResume.self, RunnerSet.self, RunnerRollback.self,
+      RunnerMove.self, RunnerPause.self, RunnerResume.self, RunnerSet.self, RunnerHistory.self,
+      RunnerRollback.self,
       RunnerDefaultsCommand.self,
       RunnerRemove.self, RunnerWorkersCommand.self,
     ])

@@ -5,25 +5,51 @@ import Terminal
 /// `hero-supervisor runner rollback`
 struct RunnerRollback: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "rollback", abstract: "Return a runner's jobs and services to its previous code and variables.",
+    commandName: "rollback", abstract: "Return a runner to an earlier deployment.",
     discussion: """
-      No migration runs or is undone, and schedules and templates stay as they are.
-      A second rollback returns to the newer release. If a deployment is unfinished,
-      the command only ends that one.
+      It restores the code, variables, settings, services, schedules and templates.
+      No migration runs or is undone. A second rollback goes further back. If a
+      deployment is running or halted, the command undoes that one instead.
 
       EXAMPLES
         hero-supervisor runner rollback shop
+        hero-supervisor runner rollback shop --to 12
       """)
 
   @OptionGroup var client: ClientOptions
   @Argument(help: "The runner name.", completion: .runnerName) var name: String
+  @Option(
+    help: ArgumentHelp(
+      "A successful deployment from `runner history`. (default: the one before the current)", valueName: "number"))
+  var to: Int?
   @OptionGroup var progress: ServiceProgress
 
   func run() async throws {
     let node = try NodeConnection.open(client)
-    let settings = try await node.call("runner.rollback", ["name": .string(name)])
-    let release = settings["release"].map { "runs release \($0.cell)" } ?? "has no release"
-    StandardStreams.out(client.json ? settings.pretty() : "runner \(name) \(release)\n")
+    var params: JSONObject = ["name": .string(name)]
+    if let to { params["to"] = .int(Int64(to)) }
+    var (watch, result) = (DeploymentWatch(at: node), JSON.null)
+    let deployment = try await watch.run(waits: !progress.noWait) {
+      try await node.call("runner.rollback", .object(params))
+    } accepted: {
+      result = $0
+    }
+    if let deployment, progress.noWait {
+      let number = deployment["runners"]?.elements.first { $0[cell: "name"] == name }?[cell: "number"] ?? ""
+      return StandardStreams.out(
+        client.json ? result.pretty() : "runner \(name) is rolling back (deployment \(number))\n")
+    }
+    if let deployment {
+      // The deployment that it has undone ends as failed.
+      let isUndone = deployment["outcome"] == "failed" && result["undoes"] == true
+      if !isUndone, let failure = DeploymentWatch.failure(of: deployment) { throw failure }
+      for note in deployment["notes"]?.strings ?? [] { StandardStreams.error("\(note.printable())\n") }
+      var settings = try await node.poll("runner.get", ["name": .string(name)]).objectValue ?? [:]
+      settings["deployment"] = deployment
+      result = .object(settings)
+    }
+    let release = result["release"].map { "runs release \($0.cell)" } ?? "has no release"
+    StandardStreams.out(client.json ? result.pretty() : "runner \(name) \(release)\n")
     if !progress.noWait { try await ServiceProgress.follow(servicesOf: name, at: node, isQuiet: client.json) }
   }
 }

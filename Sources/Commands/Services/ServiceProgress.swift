@@ -49,7 +49,9 @@ struct ServiceProgress: ParsableArguments {
     if let failure = Self.failure(of: [service], advisesRollback: method != "service.restart") { throw failure }
   }
 
-  static func hasSameProgram(_ a: JSON?, _ b: JSON?) -> Bool { ServiceProgram.fields.allSatisfy { a?[$0] == b?[$0] } }
+  private static func hasSameProgram(_ a: JSON?, _ b: JSON?) -> Bool {
+    ServiceProgram.fields.allSatisfy { a?[$0] == b?[$0] }
+  }
 
   /// The last different program may be months old.
   private static func noteAge(ofRollbackIn service: JSON) {
@@ -87,17 +89,6 @@ struct ServiceProgress: ParsableArguments {
     if let failure = failure(of: outcomes, advisesRollback: false) { throw failure }
   }
 
-  /// Returns as soon as one of these services has failed, or else when all work.
-  static func firstFailure(among names: [String], at node: NodeConnection) async throws -> JSON? {
-    try await withThrowingTaskGroup(of: JSON.self) { group in
-      for name in names {
-        group.addTask { try await wait(for: node.poll("service.get", ["name": .string(name)]), at: node) }
-      }
-      defer { group.cancelAll() }
-      return try await group.first { !isSuccess($0) }
-    }
-  }
-
   static func printWarnings(of service: JSON, except shown: [JSON] = []) {
     for warning in service["warnings"]?.elements ?? [] where !shown.contains(warning) {
       StandardStreams.error("warning: \(warning.cell)\n")
@@ -119,6 +110,10 @@ struct ServiceProgress: ParsableArguments {
     return "\(state): \(service[cell: "ready"]) of \(service[cell: "desired"]) ready"
   }
 
+  static func progress(of service: JSON) -> String {
+    summary(of: service) + (service["reason"]?.stringValue.map { " (\($0.printable()))" } ?? "")
+  }
+
   private static func wait(for first: JSON, at node: NodeConnection) async throws -> JSON {
     var (service, shown, lastGood) = (first, "", ContinuousClock.now)
     var watchedSince: ContinuousClock.Instant?
@@ -132,7 +127,7 @@ struct ServiceProgress: ParsableArguments {
       case "failing", "waiting": if lastGood.duration(to: .now) > patience { return service }
       default:
         lastGood = .now
-        let line = summary(of: service) + (service["reason"]?.stringValue.map { " (\($0.printable()))" } ?? "")
+        let line = progress(of: service)
         if line != shown { StandardStreams.error("\(line)\n") }
         shown = line
       }
@@ -159,7 +154,7 @@ struct ServiceProgress: ParsableArguments {
 
   static func isSuccess(_ service: JSON) -> Bool { ["running", "stopped"].contains(service[cell: "state"]) }
 
-  static func reason(forFailureOf service: JSON) -> String {
+  private static func reason(forFailureOf service: JSON) -> String {
     "service \(service[cell: "name"]) is \(service[cell: "state"]): \(service[cell: "reason"])"
   }
 

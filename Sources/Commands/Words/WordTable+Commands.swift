@@ -53,7 +53,7 @@ extension WordTable {
       down : `service stop NAME` stops a service; to delete all entries of a file, keep only its name: line and run \
       `apply -f FILE --prune`
       scale : use `service scale NAME COUNT` or `runner set NAME --concurrency N`
-      rollout rollback revert : use `service show NAME`, `service restart NAME` or `service rollback NAME`
+      rollout rollback revert : use `runner history NAME`, `runner rollback NAME` or `service rollback NAME`
       deployment deployments unit units program process : a program that keeps running is a service: `service list`
       tail follow attach journal : use `logs ID --follow` or `service logs NAME --follow`
       watch monitor : use `ps --watch`, `events --follow` or `cluster top`
@@ -168,6 +168,8 @@ extension WordTable {
       update = runner set
       delete unregister = runner remove
       unpause = runner resume
+      deployments releases = runner history
+      undo revert = runner rollback
       logs : `job logs --runner NAME` prints the output of a runner's jobs
       jobs ps : `job list --runner NAME` lists a runner's jobs
       scale concurrency limit : use `runner set NAME --concurrency N` or `runner set NAME --rate 10/1m`

@@ -82,7 +82,9 @@ public actor WorkExecution {
     defer { trees.release(tree) }
     var refusal = loadSecrets(of: &assignment, attempt)
     // The owner may know of a new release before this node does. The wait keeps the job from bouncing between them.
-    if let tree, await !trees.wait(for: tree, atMost: .seconds(1)) { refusal = AttemptReport(.released) }
+    if let tree, await !trees.wait(for: tree, atMost: .seconds(1)) {
+      refusal = report(lacking: tree, for: assignment.job)
+    }
     if let refusal {
       await finish(attempt, refusal, to: source)
       return await workspace.remove(try? await making.value.group.get())
@@ -141,6 +143,15 @@ public actor WorkExecution {
     async let removal: Void = { [group] in await workspace.remove(group) }()
     await finish(attempt, report, to: source)
     await removal
+  }
+
+  /// A node without the current release takes no further job. It does take others after a step of an earlier one, so
+  /// it declines that step until it has prepared the tree.
+  private func report(lacking tree: String, for job: Job) -> AttemptReport {
+    guard job.release != nil else { return AttemptReport(.released) }
+    trees.want(tree)
+    let failure = trees.failure(of: tree).map(CopyLauncher.describe)
+    return .declined(failure ?? "the code of its release is not prepared yet", patience: .seconds(3600))
   }
 
   /// Continues an attempt that a restart in place has kept.

@@ -210,16 +210,22 @@ struct CopyLauncher: Sendable {
     _ order: LaunchOrder, _ setup: Setup, in group: ControlGroups.Group?, readsInput: Bool, grace: Duration,
     onExec: (@Sendable () -> Void)? = nil
   ) throws(UVError) -> JobProcess {
-    var order = order
-    let isExclusive = setup.program.isExclusive
-    if isExclusive {
-      order.deadline = processes.assumeIsolated { $0.deadlineMilliseconds(orEarlier: $0.exclusiveDeadline) }
-    }
-    let process = try processes.gate.spawn { () throws(UVError) in
+    try spawn(order, isExclusive: setup.program.isExclusive) { (order) throws(UVError) in
       try JobProcess(
         order, job: setup.program.job.id, in: setup.workspace.path, readsInput: readsInput, by: launcher, group: group,
         maxOutputBytes: 1000, killGrace: grace, on: workspaces.loop, mask: setup.mask, onExec: onExec)
     }
+  }
+
+  /// Starts a process that ends with the node and, if it is exclusive, with the node's lease.
+  func spawn(_ given: LaunchOrder, isExclusive: Bool, _ start: (LaunchOrder) throws(UVError) -> JobProcess)
+    throws(UVError) -> JobProcess
+  {
+    var order = given
+    if isExclusive {
+      order.deadline = processes.assumeIsolated { $0.deadlineMilliseconds(orEarlier: $0.exclusiveDeadline) }
+    }
+    let process = try processes.gate.spawn { () throws(UVError) in try start(order) }
     processes.assumeIsolated {
       guard isExclusive else { return $0.addExempt(process.pid) }
       $0.add(process.pid)

@@ -1,6 +1,8 @@
 /// A snapshot of one copy of a service.
 package struct CopyStatus: Hashable, Sendable {
   package enum State: String, Sendable {
+    /// Its node is still preparing its code.
+    case preparing
     case starting
     /// It has run for a second and passed its check, if it has one.
     case healthy

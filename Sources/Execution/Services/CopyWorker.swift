@@ -12,7 +12,7 @@ struct CopyWorker: Sendable {
   /// Returns `nil` unless the program is a worker.
   static func issue(for program: CopyProgram) async -> (worker: CopyWorker, credentials: WorkerCredentials)? {
     guard let access = program.workerAccess else { return nil }
-    let activity = WorkerActivity(of: program.job.runner, variables: program.runnerVariables)
+    let activity = program.newActivity()
     let credentials = await access.issue(service: program.service, runners: program.allRunners, activity: activity)
     return (CopyWorker(key: credentials.key, activity: activity, access: access), credentials)
   }
@@ -20,7 +20,7 @@ struct CopyWorker: Sendable {
   /// Admits the key of a process that a restart in place has kept.
   static func restore(_ key: String?, for program: CopyProgram) -> CopyWorker? {
     guard let key, let access = program.workerAccess else { return nil }
-    let activity = WorkerActivity(of: program.job.runner, variables: program.runnerVariables)
+    let activity = program.newActivity()
     access.restore(key, service: program.service, runners: program.allRunners, activity: activity)
     return CopyWorker(key: key, activity: activity, access: access)
   }
@@ -40,4 +40,11 @@ struct CopyWorker: Sendable {
 
 extension CopyProgram {
   fileprivate var allRunners: [RunnerName] { [job.runner] + workerRunners }
+}
+
+extension CopyProgram {
+  fileprivate func newActivity() -> WorkerActivity {
+    let release = job.codeTree == nil ? nil : job.environment["HERO_RELEASE"]
+    return WorkerActivity(of: job.runner, variables: runnerVariables, release: release)
+  }
 }

@@ -19,9 +19,11 @@ package final class WorkerActivity: Sendable {
   /// The runner of the service, and the variables that the process has from that runner's release.
   package let runner: RunnerName?
   package let variables: RunnerVariables
+  /// The id of that release, if the process runs its code.
+  package let releaseID: String?
 
-  package init(of runner: RunnerName? = nil, variables: RunnerVariables = RunnerVariables()) {
-    (self.runner, self.variables) = (runner, variables)
+  package init(of runner: RunnerName? = nil, variables: RunnerVariables = RunnerVariables(), release: String? = nil) {
+    (self.runner, self.variables, releaseID) = (runner, variables, release)
   }
 
   /// When it last called a `work` method.

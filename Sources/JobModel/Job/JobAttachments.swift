@@ -100,11 +100,11 @@ extension JobOptions {
   }
 
   /// The options without what describes the call: its trace, the size of its array, the runners of its key, the
-  /// times of its files, and the defaults.
+  /// times of its files, its release, and the defaults.
   var identifying: JobOptions {
     var options = self
     (options.trace, options.arraySize) = (nil, nil)
-    options.submittedTimeout = .none
+    (options.submittedTimeout, options.release) = (.none, .none)
     options.forgetDefaults()
     if var given = rareAttachments.value {
       given.inputRunners = nil

@@ -53,6 +53,8 @@ public struct JobOptions: Hashable, Sendable {
   package var submittedTimeout = Rare<Double>.none
   /// Set only in the job that an attempt executes; see `Release.applied`.
   var codeTree = Rare<String>.none
+  /// Only a node sets it; see `Job.release`.
+  var release = Rare<String>.none
 
   /// Creates options with every field at its default.
   public init() {}
@@ -199,6 +201,7 @@ extension JobOptions {
     if let runMark, runMark.generation != 0 { words.append("generation=\(runMark.generation)") }
     words += retry.words
     if let seconds = submittedTimeout.value { words.append("submitted_timeout=\(seconds)") }
+    if let id = release.value { words.append("release=\(id)") }
     if let tree = codeTree.value { words.append("code=\(tree)") }
     return words.isEmpty ? nil : words.joined(separator: " ")
   }
@@ -263,6 +266,7 @@ extension JobOptions {
       case "template": runMark = RunMark(text: value)
       case "generation": runMark?.generation = Int64(value) ?? 0
       case "submitted_timeout": submittedTimeout = Rare(Double(value))
+      case "release": release = .some(value)
       case "code": codeTree = .some(value)
       case "unique": unique = UniqueKey(key: ExactText(Self.decoded(value.utf8)))
       case "unique_while":
@@ -367,6 +371,8 @@ public struct JobTiming: Hashable, Sendable {
   package let closesRun: Bool
   /// `StepRules.always`.
   package let runsLast: Bool
+  /// `Job.release`.
+  package let release: Rare<String>
 
   /// Extracts a job's scheduling constraints; `nil` if only its position matters.
   /// - Parameter unmet: `JobRecord.unmetDependencies`.
@@ -382,6 +388,7 @@ public struct JobTiming: Hashable, Sendable {
     shape = options?.shape
     closesRun = options?.runMark?.role == .closing
     runsLast = options?.rules.always ?? false
+    release = options?.release ?? .none
     priority = options?.priority ?? 0
     self.notBefore = notBefore
     startBefore = options?.startBefore
@@ -390,7 +397,7 @@ public struct JobTiming: Hashable, Sendable {
     limit = options?.limit
     isBlocked = !after.isEmpty
     if priority == 0 && notBefore == nil && startBefore == nil && !isBlocked && limit == nil, features.isEmpty,
-      shape == nil
+      shape == nil, release == .none
     {
       return nil
     }

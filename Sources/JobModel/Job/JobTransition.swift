@@ -71,6 +71,7 @@ public indirect enum JobTransition: Hashable, Sendable {
       next.unmetDependencies = .some(unmet)
       next.updatedAt = at
     case .retry(let at, _) where record.status.isFinal:
+      if record.job.release != nil { next.job = record.job.with(release: nil) }
       next.status = .queued
       next.unmetDependencies = .none
       next.startedAt = nil

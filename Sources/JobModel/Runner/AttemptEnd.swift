@@ -71,3 +71,12 @@ extension RunnerSettings {
     onNodeLoss == .requeue && retryPolicy(of: job).maxAttempts ?? 1 > 1
   }
 }
+
+extension AttemptReport {
+  /// The site lacks the job's code. The job waits for another, and fails once all have declined it for this long.
+  package static func declined(_ reason: String, patience: Duration) -> AttemptReport {
+    var report = AttemptReport.notStarted(reason, nil)
+    report.advice = .decline(patience: patience)
+    return report
+  }
+}

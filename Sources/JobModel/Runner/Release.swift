@@ -42,21 +42,35 @@ package struct RunnerVariables: Hashable, Sendable {
 
 /// A runner's code: the files that each node unpacks, and the commands that make them ready to run.
 package struct RunnerCode: Hashable, Sendable {
+  /// Installs dependencies into a layer, from which trees start.
+  package struct Install: Hashable, Sendable {
+    /// The patterns of the only files that the command sees.
+    package let files: [String]
+    package let command: String
+
+    package init(files: [String], command: String) { (self.files, self.command) = (files, command) }
+
+    var json: JSON { ["files": JSON(strings: files), "command": .string(command)] }
+  }
+
   package static let defaultTimeoutSeconds = 1800.0
 
   package let runner: RunnerName
   /// The id of the file set; `nil` if `prepare` fetches everything.
   package let files: String?
+  /// The text of each link whose target is not among the files, by its path.
+  package let links: [ExactText: String]
+  package let install: Install?
   package let prepare: String?
-  /// The only variables that `prepare` gets, since it runs the scripts of third parties.
+  /// The only variables that `install` and `prepare` get, since they run the scripts of third parties.
   package let variables: RunnerVariables
   package let executor: ExecutorName
   /// A hash of all the above, which names the prepared tree.
   package let tree: String
   package var beforeUpdate: String?
-  /// The time limit of each of the two commands.
+  /// The time limit of each command.
   package var timeoutSeconds = Self.defaultTimeoutSeconds
-  /// The field `strict`, if it is false, and the defaults of the two commands. The tree does not depend on them.
+  /// The field `strict`, if it is false, and the defaults of the commands. The tree does not depend on them.
   package var rules = StepRules()
 
   /// Code that an earlier release has stored equals its repetition, so that an upgrade alone deploys nothing.
@@ -68,15 +82,32 @@ package struct RunnerCode: Hashable, Sendable {
   package func hash(into hasher: inout Hasher) { hasher.combine(tree) }
 
   package init(
-    of runner: RunnerName, files: String?, prepare: String? = nil, variables: RunnerVariables = RunnerVariables(),
-    executor: ExecutorName = .shell
+    of runner: RunnerName, files: String?, links: [ExactText: String] = [:], install: Install? = nil,
+    prepare: String? = nil, variables: RunnerVariables = RunnerVariables(), executor: ExecutorName = .shell
   ) {
-    (self.runner, self.files, self.prepare) = (runner, files, prepare)
+    (self.runner, self.files, self.links, self.install, self.prepare) = (runner, files, links, install, prepare)
     (self.variables, self.executor) = (variables, executor)
     let texts = [runner.rawValue, files ?? "", prepare ?? "", executor.rawValue]
-    tree = String(
-      Chunk.name(of: JSON.array([JSON(strings: texts), .object(variables.members)]).serialized()).prefix(32))
+    let further: [JSON] = links.isEmpty && install == nil ? [] : [Self.json(of: links), install?.json ?? .null]
+    tree = Self.name(of: [JSON(strings: texts), .object(variables.members)] + further)
   }
+
+  /// Names the result of `install` on these files. It is as long as a tree's name, which replaces it in a copy.
+  package func layer(with files: [FileEntry]) -> String {
+    let texts = ["layer", runner.rawValue, install?.command ?? "", executor.rawValue]
+    let sorted = files.sorted { $0.path.precedesExactly($1.path) }
+    return Self.name(of: [JSON(strings: texts), .object(variables.members), sorted.json])
+  }
+
+  private static func name(of parts: [JSON]) -> String {
+    String(Chunk.name(of: JSON.array(parts).serialized()).prefix(32))
+  }
+
+  private static func json(of links: [ExactText: String]) -> JSON {
+    .object(JSONObject(members: links.sorted { $0.key < $1.key }.map { ($0.key.rawValue, .string($0.value)) }))
+  }
+
+  package var hasCommands: Bool { install != nil || prepare != nil || beforeUpdate != nil }
 
   /// The field `code`.
   package var json: JSON {
@@ -84,6 +115,8 @@ package struct RunnerCode: Hashable, Sendable {
     for case (let field, let text?) in [("id", files), ("prepare", prepare), ("before_update", beforeUpdate)] {
       object[field] = .string(text)
     }
+    if let install { object["install"] = install.json }
+    if !links.isEmpty { object["links"] = Self.json(of: links) }
     for (field, value) in variables.members.members { object[field] = value }
     object["executor"] = .string(executor.rawValue)
     object["timeout"] = .double(timeoutSeconds)
@@ -137,4 +170,14 @@ package struct Release: Hashable, Sendable {
 extension Job {
   /// The tree that an attempt needs, as the job's owner has named it at the start.
   package var codeTree: String? { options?.codeTree.value }
+
+  /// The id of the release that a step keeps, or with which a task was submitted during a deployment.
+  package var release: String? { options?.release.value }
+
+  /// Returns the same job with another such release.
+  package func with(release id: String?) -> Job {
+    var options = options ?? .plain
+    options.release = Rare(id)
+    return with(options: options)
+  }
 }

@@ -96,14 +96,7 @@ package final class ClusterAdmission: NodeComponent {
       throw refusal
     }
     for case (_, .keyHolder(let holder)) in obstacles { throw .duplicate(of: holder) }
-    guard holders.allSatisfy({ mayRestart(job, lostWith: $0) }) else { throw .nameHeld(job.id, by: holders) }
+    guard holders.isEmpty else { throw .nameHeld(job.id, by: holders) }
     return .local
-  }
-
-  /// A deployment does not wait for a node that has stopped during its migration. On a silent one, that may still run.
-  private func mayRestart(_ job: Job, lostWith holder: NodeName) -> Bool {
-    let ownership = view.ownership
-    return Deployment.isMigration(job) && ownership.isStopped(holder.member)
-      && !ownership.silent.contains(holder.member)
   }
 }

@@ -64,6 +64,7 @@ final class UnreadableRecords: Sendable {
 
   private func isUnreadableNote(_ record: Record) -> Bool {
     switch record.kind {
+    case .plan: DeploymentPlan(record) == nil
     case .lastFiring: Firing(body: record.body) == nil
     case .scheduleRuns: (try? [ScheduleRun](wireBytes: record.body)) == nil
     case .settledRevision: Int(String(decoding: record.body, as: UTF8.self)) == nil

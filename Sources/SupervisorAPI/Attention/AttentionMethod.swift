@@ -64,7 +64,7 @@ extension SupervisorAPI {
       var notes = notes(onStopped: stopped, withJobs: backlogs.names, besides: problems, grant)
       if only == nil, seesCluster, let note = await noteOnKeyNames() { notes.insert(note, at: 0) }
       if only == nil, authenticator.allows("service.list", params, call) {
-        notes += notesOnDeployments(besides: problems, grant) + notesOnReleases(grant)
+        notes += notesOnDeployments(besides: problems, grant) + notesOnReleases(grant) + notesOnStaleSecrets(grant)
       }
       if seesSchedules { notes += notesOnLeftovers(of: only, grant) }
       notes += await unconfined + losses

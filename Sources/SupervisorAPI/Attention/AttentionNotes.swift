@@ -55,20 +55,38 @@ extension SupervisorAPI {
     return notes
   }
 
-  /// The deployments that are under way, or whose `apply` has ended too recently for that to be a problem.
+  /// The deployments that are running, or were halted too recently for that to be a problem.
   func notesOnDeployments(besides problems: [OpenProblem], _ grant: Grant) -> [AttentionItem] {
     let reported = Set(problems.filter { $0.problem.kind == .deploymentUnfinished }.compactMap(\.problem.runner))
-    let found = registry.catalog.deployments.all.filter { $0.next != nil }.map(\.runner)
-      .filter { grant.allows($0) && !reported.contains($0) }.sorted()
+    let found = registry.catalog.deployments.all
+      .filter { $0.next != nil && grant.allows($0.runner) && !reported.contains($0.runner) }
+    return [true, false].compactMap { isHalted in
+      let names = found.filter { ($0.next?.stage == .halted) == isHalted }.map(\.runner).sorted()
+      guard let first = names.first else { return nil }
+      let (isSingle, state) = (names.count == 1, isHalted ? "unfinished" : "running")
+      let advice =
+        isHalted
+        ? "Apply the file again, or run `runner rollback \(first)`." : "`runner history \(first)` shows its step."
+      return AttentionItem(
+        kind: isHalted ? Problem.Kind.deploymentUnfinished.rawValue : "deployment_running",
+        subject: isSingle ? first.rawValue : "",
+        text: isSingle ? "A deployment of \(first) is \(state)" : "\(names.count) deployments are \(state)",
+        detail: (isSingle ? "" : "\(AttentionItem.some(of: names)). ") + advice, see: .runner(first.rawValue))
+    }
+  }
+
+  /// The services whose copies have got a secret that has changed since.
+  func notesOnStaleSecrets(_ grant: Grant) -> [AttentionItem] {
+    let writer = writers.services
+    let found = registry.catalog.services.all.filter { grant.allows($0.runner) && !writer.staleSecrets(of: $0).isEmpty }
     guard let first = found.first else { return [] }
-    let isSingle = found.count == 1
+    let subject = found.count == 1 ? "Service \(first.name) runs" : "\(found.count) services run"
     return [
       AttentionItem(
-        kind: Problem.Kind.deploymentUnfinished.rawValue, subject: isSingle ? first.rawValue : "",
-        text: isSingle ? "A deployment of \(first) is unfinished" : "\(found.count) deployments are unfinished",
-        detail: (isSingle ? "" : "\(AttentionItem.some(of: found)). ")
-          + "If no `apply` is running, apply the file again, or run `runner rollback \(first)`.",
-        see: .runner(first.rawValue))
+        kind: "secrets_stale", subject: found.count == 1 ? first.name.rawValue : "",
+        text: "\(subject) with an outdated secret",
+        detail: (found.count == 1 ? "" : "\(AttentionItem.some(of: found.map(\.name))). ")
+          + "Apply the file again, or run `service restart \(first.name)`.", see: .service(first.name.rawValue))
     ]
   }
 

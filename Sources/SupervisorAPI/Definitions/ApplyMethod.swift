@@ -22,12 +22,20 @@ extension SupervisorAPI {
   }
 
   private func apply(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
-    let fields =
-      ["secret", "name"] + DefinitionKind.all.map(\.list)
-      + ["dry_run", "prune", "adopt", "disown", "services_only", "deployments"]
-    let grant = try authenticator.admit(params, call, fields: fields)
+    let grant = try authenticator.admit(params, call)
+    if params.optional("services_only") != nil {
+      throw .wrongState(
+        "This program is too old to deploy to this cluster; upgrade it to the nodes' version", data: [:])
+    }
+    try params.refuseOthers(
+      than: ["secret", "name"] + DefinitionKind.all.map(\.list) + ["dry_run", "prune", "adopt", "disown", "deploy"])
     try grant.refuseWorkerService()
     let isDryRun = try params.bool("dry_run", default: false)
+    let terms = try params.deploymentTerms()
+    if let terms, !isDryRun, let earlier = try writers.plans.repeated(terms, by: author(grant)) {
+      let deployment = describe(earlier, for: grant)
+      return ["changes": deployment["changes"] ?? .null, "warnings": .array([]), "deployment": deployment]
+    }
     func requireScope(for kind: DefinitionKind) throws(JSONRPCError) {
       try requireScopes(of: kind, params, call)
     }
@@ -39,12 +47,13 @@ extension SupervisorAPI {
     for batch in plan.batches { try requireScope(for: batch.kind) }
     // A release runs programs, as a service does.
     if plan.releases.changesAny { try requireScope(for: .service) }
+    var (result, warnings): (JSONObject, [String]) = ([:], [])
     if !isDryRun {
       try await mapCatalogErrors { try registry.requireJoined() }
-      try await carryOut(plan, grant, params, call)
+      if terms != nil { warnings = await registry.releases.repairTrees(of: plan.releases.unchanged) }
+      result = try await carryOut(plan, terms, Applier(grant: grant, params: params, call: call))
     }
-    return report(
-      of: plan, adding: await warningsOnConcurrency(in: plan), deployments: isDryRun ? [] : plan.deployments)
+    return report(of: plan, adding: warnings + (await warningsOnConcurrency(in: plan)), result)
   }
 
   private func warningsOnConcurrency(in plan: ApplyPlan) async -> [String] {
@@ -62,10 +71,10 @@ extension SupervisorAPI {
   }
 
   /// Leaves out the largest definitions if the response would be refused, because the changes have been made by then.
-  private func report(of plan: ApplyPlan, adding further: [String], deployments: [JSON]) -> JSON {
+  private func report(of plan: ApplyPlan, adding further: [String], _ rest: JSONObject) -> JSON {
     var (changes, warnings) = (plan.changes.map(\.json), plan.warnings + further)
     let sizes: [Int] = changes.map { $0.serialized().count + 1 }
-    var total: Int = sizes.reduce(1024, +) + JSON.array([JSON(strings: warnings)] + deployments).serialized().count
+    var total: Int = sizes.reduce(1024, +) + JSON.array([JSON(strings: warnings), .object(rest)]).serialized().count
     var abridged = 0
     for index in sizes.indices.sorted(by: { sizes[$0] > sizes[$1] }) where total > maximumResponseBytes {
       guard var change = changes[index].objectValue else { continue }
@@ -76,9 +85,8 @@ extension SupervisorAPI {
       abridged += 1
     }
     if abridged > 0 { warnings.append("the diff is too large, so it only names \(abridged) of the changes") }
-    var result: JSONObject = ["changes": .array(changes), "warnings": JSON(strings: warnings)]
-    if !deployments.isEmpty { result["deployments"] = .array(deployments) }
-    return .object(result)
+    return .object(
+      JSONObject(members: [("changes", .array(changes)), ("warnings", JSON(strings: warnings))] + rest.members))
   }
 
   /// Checks a key that the call is known to have.
@@ -86,36 +94,89 @@ extension SupervisorAPI {
     for scope in kind.scopes { try authenticator.require(Scope(rawValue: scope) ?? .admin, params, call) }
   }
 
-  private func carryOut(_ plan: ApplyPlan, _ grant: Grant, _ params: Params, _ call: APICall) async throws(JSONRPCError)
-  {
-    let batches = plan.batches.filter { !$0.isDeferred }
-    var count = 0
-    try await make(batches.filter(\.precedesReleases), of: plan, counting: &count, grant, params, call)
-    try await mapCatalogErrors { try await plan.makeReleases() }
-    try await make(batches.filter { !$0.precedesReleases }, of: plan, counting: &count, grant, params, call)
+  /// The call whose changes are made.
+  private struct Applier {
+    let grant: Grant
+    let params: Params
+    let call: APICall
   }
 
-  private func make(
-    _ batches: [ApplyPlan.Batch], of plan: ApplyPlan, counting count: inout Int, _ grant: Grant, _ params: Params,
-    _ call: APICall
-  ) async throws(JSONRPCError) {
+  /// Stores the changes as a deployment, or else writes them. Returns the further members of the result.
+  private func carryOut(_ plan: ApplyPlan, _ terms: DeploymentPlan.Terms?, _ applier: Applier)
+    async throws(JSONRPCError)
+    -> JSONObject
+  {
+    let author = author(applier.grant)
+    let deployment = try await mapCatalogErrors { () -> DeploymentPlan? in
+      guard let terms, try await writers.plans.areAvailable() else { return nil }
+      return try await plan.deployment(terms, by: author)
+    }
+    var count = 0
+    guard let deployment else {
+      try await mapCatalogErrors { try await plan.requireImmediate(wantsPlan: terms != nil) }
+      try await make(plan.batches.filter(\.precedesReleases), of: plan, counting: &count, applier)
+      try await mapCatalogErrors { try await plan.makeReleases() }
+      try await make(plan.batches.filter { !$0.precedesReleases }, of: plan, counting: &count, applier)
+      try await mapCatalogErrors { try await plan.addToHistories(by: author) }
+      return [:]
+    }
+    let immediate = plan.immediateBatches
+    try await make(immediate, of: plan, counting: &count, applier)
+    try plan.requireSecrets()
+    var missing: [String] = []
+    for code in plan.newCode where try await !mapCatalogErrors({ try await registry.releases.hasFiles(of: code) }) {
+      missing.append(code.runner.rawValue)
+    }
+    guard missing.isEmpty else { return ["missing_code": JSON(strings: missing)] }
+    let stored = try await mapCatalogErrors {
+      try await plan.requireDefaults()
+      return try await writers.plans.store(deployment)
+    }
+    for batch in plan.batches {
+      let made = immediate.filter { $0.kind.noun == batch.kind.noun }.flatMap(\.changes).map(\.name)
+      note(batch.changes.filter { !made.contains($0.name) }, of: batch.kind, applier, deployment: stored.id)
+    }
+    return ["deployment": describe(stored, for: applier.grant)]
+  }
+
+  private func make(_ batches: [ApplyPlan.Batch], of plan: ApplyPlan, counting count: inout Int, _ applier: Applier)
+    async throws(JSONRPCError)
+  {
     for batch in batches {
-      let error = await attributed(to: grant) { () async -> JSONRPCError? in
+      let error = await attributed(to: applier.grant) { () async -> JSONRPCError? in
         do throws(JSONRPCError) { try await mapCatalogErrors { try await plan.make(batch) } } catch { return error }
         return nil
       }
       // A batch that fails may have taken effect in part, so its names are recorded too.
-      for change in batch.changes {
-        var subjects = [batch.kind.noun: change.name.rawValue, "action": change.action]
-        if !change.secrets.isEmpty { subjects["secrets"] = change.secrets.joined(separator: " ") }
-        if let former = change.adoptedFrom { subjects["former_owner"] = former }
-        audit?.changedInPart("config.apply", subjects, params, call, authenticator, code: error?.code)
-      }
+      note(batch.changes, of: batch.kind, applier, code: error?.code)
       if let error {
         let message = "\(error.message); \(count) of \(plan.changes.count) changes were made, apply again to continue"
         throw JSONRPCError(code: error.code, message: message, data: error.data)
       }
       count += batch.changes.count
     }
+  }
+
+  /// Writes changes to the audit log.
+  private func note(
+    _ changes: [ApplyPlan.Change], of kind: DefinitionKind, _ applier: Applier, deployment: String? = nil,
+    code: Int? = nil
+  ) {
+    for change in changes {
+      var subjects = [kind.noun: change.name.rawValue, "action": change.action]
+      if !change.secrets.isEmpty { subjects["secrets"] = change.secrets.joined(separator: " ") }
+      (subjects["former_owner"], subjects["deployment"]) = (change.adoptedFrom, deployment)
+      audit?.changedInPart("config.apply", subjects, applier.params, applier.call, authenticator, code: code)
+    }
+  }
+}
+
+extension Params {
+  fileprivate func deploymentTerms() throws(JSONRPCError) -> DeploymentPlan.Terms? {
+    guard optional("deploy") != nil else { return nil }
+    let deploy = try params("deploy")
+    try deploy.refuseOthers(than: ["id", "commit", "keep_on_failure"])
+    _ = try deploy.string("id")
+    return try DeploymentPlan.Terms(deploy)
   }
 }

@@ -1,69 +1,51 @@
 import JSONRPC
 import Supervisor
 
-// `runner.deploy` and `runner.rollback`. A deployment begins and ends with `config.apply`.
+// `deployment.get`, `deployment.list` and `runner.rollback`. `config.apply` begins the other deployments.
 
 extension SupervisorAPI {
-  private enum DeployAction: String, CaseIterable { case prepare, migrate, abandon }
-
   var releaseMethods: [String: Method<APICall>] {
     [
-      "runner.deploy": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let (name, grant) = try releaseRunner(params, call, fields: ["token", "action"])
-        let token = try params.string("token")
-        let action: DeployAction = try params.choice("action") ?? .migrate
-        if action == .abandon {
-          try await mapCatalogErrors { try await writers.releases.abandon(token, of: name) }
-          audit?.accepted("runner.deploy", params, call, authenticator)
-          return .null
-        }
-        // Without its secrets, a first deployment would fail only after every node has prepared it.
-        let known = registry.catalog.deployments[name]?.next
-        if let next = known, next.token == token,
-          let reason = writers.releases.missingSecret(of: next.release, name)
-        {
-          return Self.status(of: next, isPrepared: false, error: "runner \(name) \(reason), and apply again")
-        }
-        let result = await attributed(to: grant) {
-          await Result.of { try await registry.releases.advance(token, of: name, migrates: action == .migrate) }
-        }
-        let status = try await mapCatalogErrors { try result.get() }
-        // Most calls only ask for the progress.
-        if status.candidate != known { audit?.accepted("runner.deploy", params, call, authenticator) }
-        return Self.status(
-          of: status.candidate, isPrepared: status.isPrepared, status.nodes, waiting: status.waiting,
-          error: status.error)
+      "deployment.get": Method(parameters: ["id"], byName: ["secret"]) { (params, call) async throws(JSONRPCError) in
+        let (grant, id) = (try authenticator.admit(params, call), try params.string("id"))
+        guard let plan = registry.catalog.deployments.plan(id), plan.parts.map(\.runner).contains(where: grant.allows)
+        else { throw .notFound("deployment", id.shortened(toBytes: 64)) }
+        return await describe(plan, withProgressFor: grant)
+      },
+      "deployment.list": Method(parameters: ["runner", "limit"], byName: ["secret"]) {
+        (params, call) async throws(JSONRPCError) in
+        try listDeployments(params, authenticator.admit(params, call))
       },
       "runner.rollback": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let (name, grant) = try releaseRunner(params, call, fields: [])
-        try await mapCatalogErrors { try await writers.releases.rollBack(name, grant) }
-        return try await settings(of: name)
+        let (name, grant) = try runner(params, call)
+        try params.refuseOthers(than: ["secret", "name", "to", "id"])
+        let (number, terms) = (try params.optionalInt("to", in: 0...(1 << 53)), try DeploymentPlan.Terms(params))
+        let plan = try await mapCatalogErrors { [writers] in
+          try await writers.releases.rollBack(name, to: number, terms, by: author(grant), writers)
+        }
+        var result = try await settings(of: name).objectValue ?? [:]
+        if let plan {
+          (result["deployment"], result["undoes"]) = (describe(plan, for: grant), .bool(plan.id != terms.id))
+        }
+        return .object(result)
       },
     ]
   }
 
-  private func releaseRunner(_ params: Params, _ call: APICall, fields: [String]) throws(JSONRPCError)
-    -> (RunnerName, Grant)
-  {
-    let (name, grant) = try runner(params, call)
-    try params.refuseOthers(than: ["secret", "name"] + fields)
-    try writers.releases.authorize(name, grant)
-    return (name, grant)
-  }
+  func author(_ grant: Grant) -> PlanAuthor { PlanAuthor(named: name(of: grant), grant) }
 
-  private static func status(
-    of candidate: Deployment.Candidate, isPrepared: Bool, _ nodes: [CodeProgress] = [], waiting: String? = nil,
-    error: String?
-  ) -> JSON {
-    var object: JSONObject = [
-      "release": .string(candidate.release.id), "step": .string(candidate.step.name), "prepared": .bool(isPrepared),
-      "timeout": .double(candidate.release.code?.timeoutSeconds ?? 0),
-      "nodes": .array(nodes.map { ["node": .string($0.node.rawValue), "state": .string($0.state.rawValue)] }),
-    ]
-    if let job = candidate.migration { object["job"] = .string(job.rawValue) }
-    if let waiting { object["waiting"] = .string(waiting) }
-    if let error { object["error"] = .string(error) }
-    return .object(object)
+  private func listDeployments(_ params: Params, _ grant: Grant) throws(JSONRPCError) -> JSON {
+    let (directory, limit) = (registry.catalog.deployments, try params.optionalInt("limit", in: 1...100) ?? 10)
+    var plans: [DeploymentPlan]
+    if let runner: RunnerName = try params.optionalName("runner") {
+      try grant.require(runner)
+      guard registry.runners.queue(of: runner) != nil else { throw .notFound("runner", runner.rawValue) }
+      plans = (directory[runner]?.history ?? []).reversed().compactMap { directory.plan($0.plan) }
+    } else {
+      let ids = Set(directory.all.filter { grant.allows($0.runner) }.flatMap { $0.history.map(\.plan) })
+      plans = ids.compactMap(directory.plan).sorted { ($0.startedAt, $0.id) > ($1.startedAt, $1.id) }
+    }
+    return .array(plans.prefix(limit).map { describe($0, for: grant) })
   }
 }
 
@@ -74,7 +56,8 @@ extension Deployment {
     if !current.isEmpty { object["release"] = .string(current.id) }
     if !current.isEmpty, let changedAt { object["released_at"] = .time(changedAt) }
     if let previous { object["previous_release"] = .string(previous.id) }
-    if let next { object["next_release"] = .string(next.release.id) }
+    if let next, !next.release.isEmpty { object["next_release"] = .string(next.release.id) }
+    if let id = next?.plan { object["deployment_id"] = .string(id) }
     return object.members
   }
 }

@@ -25,7 +25,7 @@ extension SupervisorAPI {
           try await mapCatalogErrors {
             // Settings that are refused must not leave the variables changed.
             try await writers.runners.checkUpdate(name, params, resets: isReset, grant)
-            try await writers.releases.update(name, params, resets: isReset, grant)
+            try await writers.releases.update(name, params, resets: isReset, author(grant))
           }
         }
         try await mapCatalogErrors { try await writers.runners.update(name, params, resets: isReset, grant) }

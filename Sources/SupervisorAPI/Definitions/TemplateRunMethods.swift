@@ -24,7 +24,7 @@ extension SupervisorAPI {
     let (isDryRun, resumes) = (try params.bool("dry_run", default: false), try params.bool("resume", default: false))
     if resumes { try grant.refuseWorkerService() }
     if resumes, params.optional("id") == nil { throw .invalidField(params.field("resume"), "requires the id of a run") }
-    let run = try await params.run(of: writers.templates.template(name, grant), grant, trace: call.trace)
+    let run = try await params.run(of: writers.templates.runnable(name, grant), grant, trace: call.trace)
     try authorize(run.root, grant)
     // Resuming replaces the closing job.
     let deleted = try params.assumedDeletions().map { run.steps.isEmpty ? $0 : $0 + [run.root.id] }

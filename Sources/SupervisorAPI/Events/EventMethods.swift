@@ -140,6 +140,7 @@ extension JSON {
       job(details.record, field).map { (key: field.rawValue, value: $0) }
     }
     members += details.record.job.statedOptions.members
+    if let release = details.record.job.release { members.append((key: "release", value: .string(release))) }
     if let run = job(details.record, .run) { members.append((key: "run", value: run)) }
     members.append((key: "node", value: .string(details.node.rawValue)))
     if details.record.status.isFinal, let cause = details.history.lastTransition?.cause {

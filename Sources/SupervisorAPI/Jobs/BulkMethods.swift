@@ -35,7 +35,7 @@ extension SupervisorAPI {
             }
             let fields = Params(
               object.withJobDefaults(caller: grant.caller?.rawValue), path: params.field("jobs[\(index)]"))
-            let job = try fields.asJob(defaults: true).traced(by: call.trace).reading(from: grant.runners)
+            let job = submitted(try fields.asJob(defaults: true), by: grant, call)
             try authorize(job, grant)
             try SubmittedFields.refuseUnknown(in: fields)
             if JobMistakes.mayConcern(job) { try await mistakes.refuse(job, at: fields.path) }

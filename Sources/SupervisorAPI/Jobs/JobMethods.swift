@@ -101,7 +101,7 @@ extension SupervisorAPI {
   /// Parses, authorizes and rate-limits a call that creates one job.
   private func acceptJob(_ params: Params, _ call: APICall) throws(JSONRPCError) -> (Job, Grant) {
     let grant = try authenticator.admit(params, call)
-    let job = try params.job().traced(by: call.trace).reading(from: grant.runners)
+    let job = submitted(try params.job(), by: grant, call)
     try authorize(job, grant)
     reportIgnoredFields(params, except: ["secret", "job", "wait_seconds", "allow_partial", "defaults"], call)
     reportIgnoredFields(ofJob: try params.params("job"), call)

@@ -4,6 +4,12 @@ import Supervisor
 // Calls that create jobs name, in `Hero-Unreachable`, the members at which ids and unique keys went unchecked.
 
 extension SupervisorAPI {
+  /// Adds what a new job gets from its call: the trace, the runners that it may read, and its release.
+  func submitted(_ job: Job, by grant: Grant, _ call: APICall) -> Job {
+    let own = job.traced(by: call.trace).reading(from: grant.runners)
+    return registry.catalog.deployments.releasing(own, submittedBy: grant.worker?.releaseID ?? call.release)
+  }
+
   /// Like `attributed`, for a call that creates jobs.
   func submitting<Value>(by grant: Grant, _ call: APICall, _ body: () async -> Value) async -> Value {
     guard registry.submissions.checksMembers else { return await attributed(to: grant, body) }

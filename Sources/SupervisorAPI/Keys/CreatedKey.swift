@@ -9,12 +9,6 @@ public struct KeyName: Name {
   public init(trusted: String) { rawValue = trusted }
 }
 
-/// A `caller_id` to which a key can be bound.
-struct CallerName: Name {
-  let rawValue: String
-  init(trusted: String) { rawValue = trusted }
-}
-
 /// The replicated description of a key created at run time. It holds the hash, never the secret.
 struct CreatedKey: Hashable, Sendable {
   /// The kind of its record.

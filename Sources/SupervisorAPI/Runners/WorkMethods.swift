@@ -124,6 +124,13 @@ extension SupervisorAPI {
     let start = bytes.count
     // If a call to the registry fails here, the lease expires.
     for (index, job) in jobs.enumerated() {
+      if isTooNew(job.record.job, for: worker) {
+        worker?.release(job.lease)
+        let report = AttemptReport.declined(
+          "it has an older release than the task's submitter", patience: .seconds(86_400))
+        _ = try? await registry.leases.end(job.lease, with: report)
+        continue
+      }
       let item: JSON
       do throws(SecretUnavailable) { item = try encode(job, as: withVariables(job.record, for: worker)) } catch {
         _ = try? await registry.leases.end(job.lease, with: .notStarted(error.reason, error.fault))

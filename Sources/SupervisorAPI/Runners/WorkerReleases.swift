@@ -24,7 +24,7 @@ extension SupervisorAPI {
     if !isOwnService, !deployment.current.variables.secrets.isEmpty, !request.features.contains(.secrets) {
       throw refusal("has secret_env, but this worker lacks the feature \"secrets\"")
     }
-    guard deployment.current.code != nil || deployment.next?.step ?? .uploading >= .migrating else { return request }
+    guard deployment.current.code != nil else { return request }
     if request.executors == nil, isOwnService, registry.catalog[runner].workers == .remote { return request }
     var narrowed = request
     narrowed.executors = request.executors?.subtracting(registry.context.executors.names)
@@ -32,6 +32,14 @@ extension SupervisorAPI {
       throw refusal("has code, so only nodes run its commands; a worker must name an executor that they lack")
     }
     return narrowed
+  }
+
+  /// Whether a task comes from the release that is being deployed, and this copy of a worker service has an older one.
+  func isTooNew(_ job: Job, for worker: WorkerActivity?) -> Bool {
+    guard let wanted = job.release, let own = worker?.releaseID, own != wanted, worker?.runner == job.runner else {
+      return false
+    }
+    return registry.catalog.deployments[job.runner]?.arriving?.id == wanted
   }
 
   /// Returns a leased job with its runner's variables. A service's jobs get those of that service's release.

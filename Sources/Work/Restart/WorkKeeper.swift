@@ -24,6 +24,10 @@ package actor WorkKeeper: NodeActor {
   /// Stops starting jobs, waits until all attempts can be kept, and holds them there until `thaw`.
   /// - Returns: the executors that are in use.
   package func freeze() async throws(RestartRefusal) -> Set<ExecutorName> {
+    // A migration cannot be kept, and must not be killed.
+    while local.execution.migrations.load(ordering: .relaxed) > 0 {
+      guard (try? await core.loop.sleep(for: .milliseconds(50))) != nil else { throw RestartRefusal("it is stopping") }
+    }
     await setPaused(true)
     let deadline = ContinuousClock.now + Self.patience
     while let obstacle = await obstacle() {
@@ -40,6 +44,7 @@ package actor WorkKeeper: NodeActor {
   private func obstacle() async -> String? {
     if let reason = await core.store.unavailability() { return "its store is unavailable: \(reason)" }
     if let reason = core.lifecycle.unreadiness { return reason }
+    if local.execution.migrations.load(ordering: .relaxed) > 0 { return "it is running a before_update" }
     if core.lifecycle.isPausedForMove { return "its store is being moved" }
     if let peer = await view.cluster?.restarting.keys.first { return "node \(peer) is restarting" }
     var unsettled = await worker.unsettledWork()

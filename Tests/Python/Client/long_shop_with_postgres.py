@@ -64,11 +64,12 @@ class ShopTests(TaskCase):
 
     def deploy(self, release):
         text = (ROOT / "examples/django-shop/hero.yaml").read_text()
-        text = re.sub("prepare: .*", f"prepare: ln -s {sys.prefix} .venv", text)
+        text = re.sub("command: python3 -m venv .*", f"command: ln -s {sys.prefix} .venv", text)
         text = text.replace("127.0.0.1:8000", self.site)
         text = text.replace("810$HERO_REPLICA", "$((HERO_REPLICA?{1}:{0}))".format(*self.check_ports))
         text = text.replace("{PGDATABASE: shop}", json.dumps({**self.variables, "PYTHONPATH": str(PACKAGE)}))
         (release / "hero.yaml").write_text(text)
+        (release / "hero_supervisor-0-py3-none-any.whl").touch()
         self.command("apply", "-f", release / "hero.yaml")
 
     def is_logged(self, text):

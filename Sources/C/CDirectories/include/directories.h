@@ -23,6 +23,8 @@ int hero_describe(int descriptor, struct hero_file *file);
 ssize_t hero_read_entries(int descriptor, void *buffer, size_t size);
 /* Allocates blocks for a file without changing its length (FALLOC_FL_KEEP_SIZE). */
 int hero_allocate_blocks(int descriptor, long bytes);
+/* memmem(3). */
+void *hero_find_bytes(const void *bytes, size_t count, const void *wanted, size_t length);
 /* syncfs(2). */
 int hero_sync_file_system(int descriptor);
 /* The kernel's Landlock ABI, or -1 with errno set. */

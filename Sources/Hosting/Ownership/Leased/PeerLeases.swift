@@ -36,6 +36,7 @@ package actor PeerLeases: NodeActor {
     guard await shared.declareLeaseOver() else { return .inForce }
     for runner in await local.held.runners where await !runner.isQuiescent { return .inForce }
     if await local.execution.work.execution.isExecutingLeases { return .inForce }
+    if local.execution.migrations.load(ordering: .relaxed) > 0 { return .inForce }
     return await core.serviceKeeper.hasExclusiveCopies() ? .inForce : .over
   }
 
