@@ -40,7 +40,8 @@ function showOne(main, name, query, signal, report) {
     showList(summary.tBodies[0], own, () => name, runner => row(runner, refreshAll));
   });
   const refreshProblems = keepFresh(async () => {
-    const own = (await loadProblems()).filter(({href}) => href === runnerAddress(name));
+    // The history shows a running deployment.
+    const own = (await loadProblems()).filter(({href, kind}) => href === runnerAddress(name) && kind !== "deployment_running");
     showList(problems, own, ({text}) => text, problem => problemItem({...problem, href: null}));
   }, signal, report, REGULARLY);
   const refreshAll = () => {
@@ -76,7 +77,7 @@ function describeRelease(runner) {
     .filter(([, text]) => text);
   return h("div", {}, h("h2", {}, "Code and variables"), facts(pairs),
     commands.map(([name, text]) => [h("h2", {}, name), h("pre", {role: "group", tabindex: "0", "aria-label": name}, text)]),
-    !runner.release && h("p", {class: "none"}, "To give a runner code or variables, use: hero-supervisor apply"));
+    !runner.release && !runner.next_release && h("p", {class: "none"}, "To give a runner code or variables, use: hero-supervisor apply"));
 }
 
 function showAll(main, query, signal, report) {
