@@ -1,11 +1,14 @@
 """A directory with an application and its `hero.yaml`."""
 
 import json
+import re
 import subprocess
 
 from live_nodes import ENVIRONMENT
 
 IDLE = "exec sleep 600"
+GIT_SETTINGS = ("user.name=Test", "user.email=test@example.com", "commit.gpgsign=false", "protocol.file.allow=always")
+GIT = ["git", *(word for setting in GIT_SETTINGS for word in ("-c", setting))]
 
 
 class Project:
@@ -16,13 +19,30 @@ class Project:
         self.file = self.path / "hero.yaml"
         self.write(version="1")
 
+    @classmethod
+    def of_test(cls, node, request):
+        """Names it after the test. The end of the name tells the test's parameters apart."""
+        name = re.sub(r"[\W_]+", "-", request.node.name)[5:]
+        return cls(node, (name[:30] + name[30:][-25:]).strip("-"))
+
     def write(self, files=None, **more):
         for name, text in ((files or {}) | more).items():
             (self.path / name).parent.mkdir(parents=True, exist_ok=True)
             (self.path / name).write_text(text)
 
     def git(self, *arguments):
-        subprocess.run(["git", "-C", self.path, *arguments], env=ENVIRONMENT, check=True, capture_output=True)
+        done = subprocess.run([*GIT, "-C", self.path, *arguments], env=ENVIRONMENT, capture_output=True, text=True)
+        assert done.returncode == 0, done
+        return done.stdout.strip()
+
+    def commit(self, *forced):
+        """Commits what Git does not ignore, and the paths `forced`. Returns the commit's id."""
+        self.git("init", "--initial-branch=main")
+        self.git("add", "--all")
+        if forced:
+            self.git("add", "--force", *forced)
+        self.git("commit", "--allow-empty", "--message=Change")
+        return self.git("rev-parse", "HEAD")
 
     def define(self, code=None, rest=None, **runner):
         """`code=False` leaves the code out. `rest` has the file's other sections."""
