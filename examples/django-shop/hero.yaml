@@ -2,15 +2,19 @@ name: shop
 
 runners:
   shop:
-    # The nodes run commands, such as the migration and the schedule. The worker service runs Django's tasks.
+    # The nodes run commands, such as that of the schedule. The worker service runs Django's tasks.
     workers: both
     concurrency: 16
     code:
       from: .
       # Git ignores the wheel of the Python package, so it would be left out.
       include: ["*.whl"]
-      # Each node runs this once for each version of the files.
-      prepare: python3 -m venv .venv && .venv/bin/pip install -r requirements.txt ./hero_supervisor-*.whl
+      # Outside a Git checkout, `apply` asks what to do with the other ignored files.
+      exclude: [/.venv, __pycache__]
+      # Each node runs this again only when one of these files changes.
+      install:
+        files: [requirements.txt, "*.whl"]
+        command: python3 -m venv .venv && .venv/bin/pip install -r requirements.txt ./hero_supervisor-*.whl
       # One node runs this before any service gets the new version.
       before_update: .venv/bin/python manage.py migrate
     env: {PGDATABASE: shop}

@@ -146,6 +146,7 @@ class Shop:
         version = next(self.numbers)
         source = self.source(version)
         shutil.copytree(EXAMPLE, source, ignore=shutil.ignore_patterns(".venv", "*.whl", "__pycache__"))
+        (source / "hero_supervisor-0-py3-none-any.whl").touch()
         (source / "VERSION").write_text(f"{version}\n")
         replace(source / "shop/urls.py", 'HttpResponse("ok")', f'JsonResponse({{"version": {version}}})')
         replace(source / "shop/tasks.py", 'EUR"', f'EUR, version {version}"')
@@ -168,8 +169,9 @@ class Shop:
         file = yaml.safe_load((EXAMPLE / "hero.yaml").read_text())
         runner, (web, workers) = file["runners"]["shop"], (file["services"][name] for name in SERVICES)
         code, (port, database) = runner["code"], self.database.rpartition(":")[2].split("/")
-        # The script stands for the installation of a package.
-        code["prepare"] = f"{step('prepare')}; [ ! -e setup.sh ] || . ./setup.sh; ln -s {self.virtualenv} .venv"
+        code["install"]["command"] = f"ln -s {self.virtualenv} .venv"
+        # The script stands for a build.
+        code["prepare"] = f"{step('prepare')}; [ ! -e setup.sh ] || . ./setup.sh"
         code["before_update"] = f"{step('migrate')}; {code['before_update']}"
         runner["env"] |= dict(PGHOST="127.0.0.1", PGPORT=port, PGUSER="hero", PGDATABASE=database)
         runner["env"]["PYTHONPATH"] = f"{self.sandbox.path}:{WITH_CLIENT['PYTHONPATH']}"
