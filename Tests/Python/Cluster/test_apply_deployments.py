@@ -46,11 +46,14 @@ def pids(node, name):
     return [copy["pid"] for copy in node.call("service.get", name=name)["copies"]]
 
 
-def test_a_failure_names_all_that_has_changed(node):
+def test_a_kept_failure_names_all_that_has_changed(node):
     apply(node, shop(1))
-    error = apply(node, shop(2, "exit 1"), check=False).stderr
-    assert "runner shop, template report, schedule nightly, service web, service bg" in error
-    assert "apply the previous one" in error and "service logs bg" in error
+    done = apply(node, shop(2, "exit 1"), "--keep-on-failure", check=False)
+    for change in "runner shop", "template report", "schedule nightly", "service web", "service bg":
+        assert f"update {change}\n" in done.stdout
+    assert done.returncode == 1 and "applied" not in done.stdout
+    assert "apply the file again, or undo it" in done.stderr and "service logs" in done.stderr
+    assert [service["payload"] for service in node.call("service.list")] == ["exit 1"] * 2
     assert "bg is running" in apply(node, shop(1)).stdout
 
 
@@ -61,7 +64,7 @@ def test_a_failed_deployment_is_undone(node):
     kept, new = pids(node, "web")[1], shop(2, "exit 1")
     new["runners"]["extra"], new["runner_defaults"] = {}, {"concurrency": 3}
     new["services"] |= {"fine": {"runner": "extra", "command": IDLE}}
-    done = apply(node, new, "--undo-on-failure", "--prune", check=False)
+    done = apply(node, new, "--prune", check=False)
     assert done.returncode == 1
     for line in (
         "restored: runner shop, service web, service bg",
@@ -75,7 +78,8 @@ def test_a_failed_deployment_is_undone(node):
     assert pids(node, "web")[1] == kept
 
     out = apply(node, shop(3), "--undo-on-failure", "--prune").stdout
-    assert out.index("web is running") < out.index("update schedule nightly") < out.index("delete schedule old")
+    assert out.index("update schedule nightly") < out.index("delete schedule old") < out.index("applied 7 changes")
+    assert "web is running: 2 of 2 ready" in out
     assert apply(node, shop(3), "--dry-run", "--prune").stdout == "no changes\n"
 
 
@@ -83,14 +87,14 @@ def test_an_undo_does_not_wait_for_slower_services(node):
     apply(node, shop(1))
     new = shop(2, "exit 1")
     new["services"]["web"] |= {"command": IDLE, "healthy_after": 600}
-    assert "restored: runner shop, service web" in apply(node, new, "--undo-on-failure", check=False).stderr
+    assert "restored: runner shop, service web" in apply(node, new, check=False).stderr
 
 
 @pytest.mark.parametrize(
     ("command", "meanwhile", "status"),
     [
         ("apply", "rollback", 1),
-        ("undo", "update", 1),
+        ("apply", "update", 1),
         ("update", "rollback", 1),
         ("apply", "restart", 0),
         ("apply", "scale", 0),
@@ -107,14 +111,14 @@ def test_a_command_fails_if_its_program_is_replaced(node, tmp_path, command, mea
         if command == "update":
             running = pool.submit(node.cli, "service", "update", "web", "--env", "V=2", check=False)
         else:
-            running = pool.submit(apply, node, file("2"), *["--undo-on-failure"] * (command == "undo"), check=False)
+            running = pool.submit(apply, node, file("2"), check=False)
         wait_for_state(node, "web", "updating")
         fields = {"update": {"env_vars": {"V": "3"}}, "scale": {"count": 2}}.get(meanwhile, {})
         node.call(f"service.{meanwhile}", name="web", **fields)
         (tmp_path / "open").touch()
         done = running.result()
     assert (done.returncode, "replaced" in done.stderr) == (status, bool(status)), done.stderr
-    if command == "undo":
+    if meanwhile == "update":
         assert "changed by someone else" in done.stderr
         assert node.call("service.get", name="web")["env_vars"] == {"V": "3"}
 
@@ -149,10 +153,10 @@ def test_definitions_change_their_owner(node):
     assert not node.call("schedule.get", name="nightly").get("owner")
 
 
-def test_an_adoption_in_the_first_stage_causes_no_warning_in_the_second(node):
+def test_an_adoption_with_new_entries_causes_no_warning(node):
     file = shop(1)
     apply(node, file | {"templates": {}, "schedules": {}})
-    done = apply(node, file | {"name": "store"}, "--adopt", "shop", "--undo-on-failure")
+    done = apply(node, file | {"name": "store"}, "--adopt", "shop")
     assert "create schedule nightly" in done.stdout and "was applied under" not in done.stderr
 
 

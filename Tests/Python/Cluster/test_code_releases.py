@@ -92,7 +92,7 @@ def test_a_job_gets_the_release_of_its_start(project):
     release = project.settings()["release"]
     assert release in node.cli("job", "show", waiting["id"]).stdout
     assert release in node.cli("runner", "show", project.name).stdout
-    assert read(migrations) == ["1", "2"]
+    assert read(migrations) == ["1", "2", "2"]
 
 
 @on_sqlite
@@ -205,12 +205,18 @@ def test_unused_trees_are_deleted_and_needed_files_stay(project, cluster):
     assert node.call("job.result", job_id=project.name) == {"success": "1"}
     wait_for("two trees", lambda: [len(trees(each)) for each in cluster.nodes] == [2, 2])
     assert (outside / "file").exists() and (outside / "file").stat().st_mode & 0o200
-    # The service still names the second version.
+    # The history keeps ten deployments, and the oldest of them still names the second version.
+    for version in range(5, 13):
+        project.write(version=str(version))
+        project.apply()
+        sets.append(project.settings()["code"]["id"])
     wait_for("the sweep of the first version", lambda: stored_sets(cluster) & {*sets} == {*sets[1:]})
     for each in cluster.nodes:
         for marker in each.data.glob("code/*.ready"):
             marker.unlink()
     node.cli("runner", "rollback", project.name)
+    assert project.run("cat version") == "11"
+    node.cli("runner", "rollback", project.name, "--to", "3")
     assert project.run("cat version") == "3"
 
 
@@ -250,7 +256,7 @@ def test_a_release_needs_both_scopes(project):
         ("runner.update", {"name": project.name, "env_vars": {"LD_PRELOAD": "x"}}),
         ("runner.update", {"name": project.name, "reset": True}),
         ("runner.rollback", {"name": project.name}),
-        ("runner.deploy", {"name": project.name, "token": "a"}),
+        ("config.apply", {"name": project.name, "runners": [{"name": project.name}], "deploy": {"id": "scopes"}}),
         ("config.apply", {"name": project.name, "runners": [{"name": project.name}]}),
     ]
     before = project.settings()
@@ -276,18 +282,22 @@ def test_a_refused_update_changes_no_variable(project):
 @on_sqlite
 def test_apply_outlasts_an_owner_that_is_not_yet_known_to_have_failed(project):
     """A proxy refuses the first call of each step, as a node does between its peer's death and the takeover."""
-    node, refused = project.node, set()
+    node, refused, steps, gates = project.node, set(), ["locking"], project.path.parent
+    waits = {"prepare": "preparing", "before_update": "migrating"}
+    code = {command: f"until [ -e {gates / step} ]; do sleep 0.1; done" for command, step in waits.items()}
 
     class Proxy(http.server.BaseHTTPRequestHandler):
         def do_POST(self):
             call = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-            step = call["method"] == "runner.deploy" and re.search("prepare|migrate", str(call["params"]))[0]
+            step = call["method"] == "deployment.get" and steps[-1]
             if step and step not in refused:
                 refused.add(step)
+                (gates / step).touch()
                 error = {"code": -32005, "message": "Cannot reach n2"}
                 body = json.dumps({"jsonrpc": "2.0", "id": call["id"], "error": error}).encode()
             else:
                 body = node.http("POST", "/", json.dumps(call), KEY)[1].encode()
+                steps.extend([json.loads(body)["result"]["step"]] if step else [])
             self.send_response(200)
             self.send_header("Content-Length", str(len(body)))
             self.send_header("Connection", "close")
@@ -297,17 +307,20 @@ def test_apply_outlasts_an_owner_that_is_not_yet_known_to_have_failed(project):
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as server:
         threading.Thread(target=server.serve_forever, args=[0.05]).start()
         try:
-            project.define({"before_update": "true"}).apply(f"--endpoint=127.0.0.1:{server.server_port}")
+            project.define(code).apply(f"--endpoint=127.0.0.1:{server.server_port}")
         finally:
             server.shutdown()
-    assert refused == {"prepare", "migrate"} and project.run("cat version") == "1"
+    assert refused >= {"preparing", "migrating"} and project.run("cat version") == "1"
 
 
 @on_sqlite
-def test_the_audit_log_has_the_steps_but_not_the_polls(project):
+def test_the_audit_log_has_the_calls_but_not_the_polls(project):
     project.define({"prepare": "sleep 2"}).apply()
     log = (project.node.sandbox.path / "n1.log").read_text().splitlines()
-    assert len([line for line in log if "method=runner.deploy" in line and project.name in line]) == 2
+    calls = [line for line in log if "method=config.apply" in line and project.name in line and "action=" not in line]
+    # The first call finds the code missing.
+    assert len(calls) == 2 and f"deployment={project.node.call('deployment.list')[0]['id']}" in calls[1]
+    assert not [line for line in log if "method=deployment." in line]
 
 
 @on_sqlite
@@ -338,12 +351,16 @@ def test_a_remote_worker_gets_variables_but_no_commands_of_code(project):
 
 
 @on_sqlite
-def test_a_paused_runner_cannot_migrate(project):
+@pytest.mark.parametrize(("halt", "resume"), [("pause", "resume"), ("stop", "start")])
+def test_a_runner_that_takes_no_jobs_can_migrate(project, halt, resume):
+    migrations = project.path.parent / f"migrations-{halt}"
     project.define().apply()
-    project.node.call("runner.pause", name=project.name)
+    project.node.cli("runner", halt, project.name)
     project.write(version="2")
-    assert "runner resume" in project.define({"before_update": "true"}).refusal()
-    assert "next_release" not in project.settings()
+    project.define({"before_update": f"cat version >>{migrations}"}).apply()
+    assert read(migrations) == ["2"] and "next_release" not in project.settings()
+    project.node.cli("runner", resume, project.name)
+    assert project.run("cat version") == "2"
 
 
 @on_sqlite
@@ -369,6 +386,7 @@ def test_a_new_runner_does_not_inherit_the_code_of_a_removed_one(project):
     settled(node, "register_runner", name=project.name, queue=project.name)
     assert project.run('echo "$A$HERO_CODE"') == "\n"
     assert error_code(node, "runner.rollback", name=project.name) == -32003
+    assert node.call("deployment.list", runner=project.name) == []
 
 
 def test_a_set_that_the_statistics_lack_is_not_scanned_for_each_batch(sandbox, new_store):

@@ -39,7 +39,13 @@ def shop(shared):
     for host in shared.hosts:
         print(f"--- {host.name}", *host.log.splitlines()[-30:], sep="\n")
     shared.start(*[host for host in shared.hosts if not host.is_up])
-    shared.wait_for_copies()
+    wait_for_copies(shared)
+
+
+def wait_for_copies(shop):
+    """A service is `running` even while a node prepares its code."""
+    shop.wait_for_copies()
+    wait_for("each server", lambda: settled(shop.live[0], "service.get", name="shop-web")["ready"] == len(shop.live))
 
 
 def names(hosts):
@@ -49,7 +55,7 @@ def names(hosts):
 def with_three_nodes(shop):
     if len(shop.hosts) < 3:
         shop.join()
-        shop.wait_for_copies()
+        wait_for_copies(shop)
     return shop.hosts
 
 
@@ -101,9 +107,10 @@ def test_a_failed_rollout_is_undone_except_for_its_migration(shop):
 
 
 @costly
-def test_a_killed_apply_is_continued_at_each_step_and_rolled_back(shop):
+def test_a_killed_apply_is_finished_by_the_cluster_and_rolled_back(shop):
     old, new = shop.version, shop.write("ALTER TABLE shop_order ADD note text")
     (shop.source(new) / "catalogue").write_bytes(os.urandom(4_000_000))
+    migration, rollout = contextlib.ExitStack(), contextlib.ExitStack()
     with shop.customers(old), shop.holding("prepare", new):
         apply = shop.begin(new)
         apply.wait_for("the upload", lambda: "uploading" in apply.printed)
@@ -112,20 +119,20 @@ def test_a_killed_apply_is_continued_at_each_step_and_rolled_back(shop):
         apply.wait_for("prepare", lambda: shop.starts("prepare", new) == names(shop.hosts))
         apply.kill()
         assert shop.runner()["next_release"]
-    rollout = contextlib.ExitStack()
-    with shop.customers(old), shop.holding("migrate", new):
-        apply = shop.begin(new)
-        apply.wait_for("the migration", lambda: shop.starts("migrate", new))
-        apply.kill()
+        migration.enter_context(shop.holding("migrate", new))
+    with migration, shop.customers(old):
+        wait_for("the migration", lambda: shop.starts("migrate", new))
         apply = shop.begin(new, through=shop.hosts[1])
-        apply.wait_for("the same migration", lambda: "running before_update" in apply.printed)
+        apply.wait_for("the same deployment", lambda: "waiting for deployment" in apply.printed)
+        apply.kill()
         rollout.enter_context(shop.holding("serve", new))
     with shop.customers(old, new):
         with rollout:
-            apply.wait_for("the rollout", lambda: shop.starts("serve", new))
-            apply.kill()
+            wait_for("the rollout", lambda: shop.starts("serve", new))
             assert shop.run_job() == old
-        shop.deploy(new)
+        wait_for("the end of the deployment", lambda: not shop.runner().get("next_release"))
+    shop.expect(new)
+    assert "no changes" in shop.deploy(new)
     shop.check()
     assert (shop.starts("prepare", new), len(shop.starts("migrate", new))) == (names(shop.hosts), 1)
 
@@ -138,7 +145,7 @@ def test_a_killed_apply_is_continued_at_each_step_and_rolled_back(shop):
 
 
 @costly
-def test_the_later_of_two_applies_wins(shop):
+def test_the_later_of_two_applies_waits_and_wins(shop):
     first, second = shop.write(), shop.write()
     with shop.customers(shop.version, first, second):
         with shop.holding("serve", first):
@@ -146,9 +153,11 @@ def test_the_later_of_two_applies_wins(shop):
             earlier.wait_for("the rollout", lambda: shop.starts("serve", first))
             release = shop.runner()["next_release"]
             later = shop.begin(second, through=shop.hosts[1])
-            later.wait_for("its deployment", lambda: shop.runner().get("next_release") != release)
-        assert "replaced" in earlier.finish(succeeds=False)
+            later.wait_for("its notice", lambda: "waiting for deployment" in later.printed)
+            assert (shop.runner()["next_release"], shop.starts("prepare", second)) == (release, [])
+        assert f"runs release {release}" in earlier.finish()
         later.finish()
+    shop.expect(first)
     shop.expect(second)
     shop.check()
 
@@ -159,7 +168,7 @@ def test_an_empty_machine_only_joins(shop):
             newcomer = shop.join()
             wait_for("prepare", lambda: newcomer.name in shop.starts("prepare", shop.version))
             assert shop.run_job() == shop.version and newcomer.request("/up") is None
-        shop.wait_for_copies()
+        wait_for_copies(shop)
     settled(newcomer, "runner.move", name="shop", node=newcomer.name)
     shop.check()
     assert newcomer.trees() == [shop.version]
@@ -184,20 +193,21 @@ def test_a_node_that_was_down_catches_up_before_it_serves(shop):
             wait_for("prepare", lambda: absent.name in shop.starts("prepare", new))
             assert [shop.order() for _ in range(3)] == [new] * 3
             assert absent.request("/up") is None
-        shop.wait_for_copies()
+        wait_for_copies(shop)
     settled(absent, "runner.move", name="shop", node=absent.name)
     shop.check()
     wait_for("older versions to be deleted", lambda: all(host.trees() == [old, new] for host in shop.hosts))
 
 
-def test_a_deployment_outlives_the_owner_that_runs_its_migration(shop):
+def test_a_deployment_outlives_the_loss_of_its_owner_during_the_migration(shop):
+    """The migration runs on the first node, to which the workers are pinned."""
     first, owner, _ = with_three_nodes(shop)
     old, new = shop.version, shop.write("CREATE TABLE shop_review (stars int)")
     settled(first, "runner.move", name="shop", node=owner.name)
     with shop.customers(old, new, work=False):
         with shop.holding("migrate", new):
             apply = shop.begin(new)
-            apply.wait_for("the migration", lambda: shop.starts("migrate", new) == [owner.name])
+            apply.wait_for("the migration", lambda: shop.starts("migrate", new) == [first.name])
             shop.kill(owner)
         apply.finish()
     shop.expect(new)
@@ -205,13 +215,14 @@ def test_a_deployment_outlives_the_owner_that_runs_its_migration(shop):
     shop.check()
     with shop.customers(new, work=False):
         shop.start(owner)
-        shop.wait_for_copies()
+        wait_for_copies(shop)
     shop.check()
-    assert len(shop.starts("migrate", new)) == 2
+    assert shop.starts("migrate", new) == [first.name]
 
 
 def test_a_backup_brings_both_releases_to_empty_machines(shop):
-    if not shop.previous:
+    # After a rollback, another would go further back.
+    if not shop.previous or shop.previous > shop.version:
         shop.deploy(shop.write())
     backup, recovery = shop.sandbox.path / "backup", shop.sandbox.path / "recovery.json"
     shutil.copy(shop.hosts[0].data / "recovery.json", recovery)
@@ -222,11 +233,11 @@ def test_a_backup_brings_both_releases_to_empty_machines(shop):
     first = shop.found("--recover", recovery)
     first.run("store", "import", backup)
     first.start()
-    shop.wait_for_copies()
+    wait_for_copies(shop)
     shop.check()
     shop.roll_back()
     shop.join()
-    shop.wait_for_copies()
+    wait_for_copies(shop)
     shop.check()
     assert (shop.steps / "migrate").read_text() == migrations
 
@@ -237,10 +248,10 @@ def test_the_code_moves_with_the_store(shop, new_store):
     prepared = shop.starts("prepare", shop.version)
     shop.hosts[0].run("store", "move", "--postgres", new_store("postgres")["postgres"]["url"], "--yes")
     wait_for_postgres(*shop.hosts)
-    shop.wait_for_copies()
+    wait_for_copies(shop)
     assert shop.starts("prepare", shop.version) == prepared
     # The newcomer gets the files from PostgreSQL.
     with shop.customers(shop.version):
         shop.join()
-        shop.wait_for_copies()
+        wait_for_copies(shop)
     shop.check()

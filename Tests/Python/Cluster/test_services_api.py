@@ -82,11 +82,13 @@ def test_the_python_client_rolls_back(node):
 def test_the_python_client_deploys_and_rolls_back_a_runner(node):
     runners = [{"name": "coded", "env_vars": {"MODE": "live"}, "code": {"prepare": "echo prepared > file"}}]
     with Client(node.address, KEY) as client:
-        [begun] = client.apply_config("coded", runners=runners)["deployments"]
-        wait_for("the preparation", lambda: client.deploy_runner("coded", begun["token"])["step"] == "updating")
-        client.apply_config("coded", runners=runners, deployments={"coded": begun["token"]})
+        [begun] = client.apply_config("coded", runners=runners, deploy={"id": "first"})["deployment"]["runners"]
+        assert wait_for("the deployment", lambda: client.deployment("first").outcome) == "succeeded"
         assert client.update_runner("coded", env_vars={"MODE": "test"})["previous_release"] == begun["release"]
-        assert client.rollback_runner("coded")["release"] == begun["release"]
+        rollback = client.rollback_runner("coded")["deployment"]["id"]
+        assert wait_for("the rollback", lambda: client.deployment(rollback).outcome) == "succeeded"
+        assert [entry.kind for entry in client.deployments("coded")] == ["rollback", "set", "apply"]
+        assert client.runner_settings("coded")["release"] == begun["release"]
         job = Job("coded", "echo $MODE $(cat file)")
         assert client.run(job).strip() == "live prepared"
         assert [attempt.release for attempt in client.get(job.id).attempts] == [begun["release"]]
@@ -146,7 +148,7 @@ def test_apply_waits_fails_at_a_halt_and_prunes(node):
     assert apply(node, SHOP).stdout == "no changes\n"
     assert "hero.yaml: services[0].count" in apply(node, SHOP.replace("count: 2", "count: two")).stderr
     for status in (3, 3, 4):
-        done = apply(node, SHOP.replace("exec sleep 600", f"exit {status}"))
+        done = apply(node, SHOP.replace("exec sleep 600", f"exit {status}"), "--keep-on-failure")
         assert done.returncode == 1 and "010 is halted" in done.stderr
     assert sorted(copy["revision"] for copy in node.call("service.get", name="010")["copies"]) == [1, 3]
     # An older client knows no services, so it prunes neither them nor their runner.

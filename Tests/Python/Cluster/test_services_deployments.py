@@ -159,7 +159,10 @@ def test_a_new_service_that_crashes_within_healthy_after_fails_the_command(node,
     service = {"name": "x", "runner": "r", "node": "n1", "healthy_after": "20s", "payload": "sleep 1.5; exit 7"}
     (node.sandbox.path / "hero.yaml").write_text(json.dumps({"name": "shop", "services": [service]}))
     create = ["service", "create", "x", "-r", "r", "--node", "n1", "--healthy-after", "20s", service["payload"]]
-    assert "exit status 7" in fails(node, *(create if how == "create" else ["apply", "-f", "hero.yaml"]))
+    apply = ["apply", "-f", "hero.yaml"]
+    if how == "apply":
+        assert "exit status 7" in fails(node, *apply) and node.call("service.list") == []
+    assert "exit status 7" in fails(node, *(create if how == "create" else [*apply, "--keep-on-failure"]))
     wait_for("a growing delay", lambda: "restarting in 1.0 s" in node.cli("service", "logs", "x").stdout)
 
 
