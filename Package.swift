@@ -364,8 +364,9 @@ let package = Package(
     .testTarget(
       name: "SupervisorTests",
       dependencies: [
-        "Catalog", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "Hosting", "JobFiles", "JobFixtures",
-        "JobModel", "Placement", "Queueing", "Registry", "Runners", "Scheduling", "Services", "Supervisor", "TestKit",
+        "Catalog", "Cluster", "Deployments", "EventLoop", "ExactText", "Execution", "Gossip", "Hosting", "JobFiles",
+        "JobFixtures", "JobModel", "Placement", "Queueing", "Registry", "Runners", "Scheduling", "Services",
+        "Supervisor", "TestKit",
         "Wire", .product(name: "Logging", package: "swift-log"),
       ],
       exclude: ["Fixtures"], swiftSettings: tests),

@@ -87,8 +87,15 @@ package struct CodeFilter {
     let naming = inclusions.indices.filter { inclusions[$0].pattern.matches(names, includingHidden: true) }
     var scope = parent
     scope.inclusions.formUnion(naming)
-    if scope.ignored == nil, ignored.contains(key) { scope.ignored = path }
-    if scope.untracked == nil, scope.rule == .trackedOnly, !tracked.contains(key) { scope.untracked = path }
+    // A refusal must not name a directory of which a part is included.
+    func topmost(_ known: String?) -> String {
+      known.flatMap { top in inclusions.contains { $0.pattern.reaches(into: RelativePath.components(top)) } ? nil : top
+      } ?? path
+    }
+    if scope.ignored != nil || ignored.contains(key) { scope.ignored = topmost(scope.ignored) }
+    if scope.untracked != nil || scope.rule == .trackedOnly && !tracked.contains(key) {
+      scope.untracked = topmost(scope.untracked)
+    }
     if naming.isEmpty, ownFiles.contains(ExactText(location)) { return nil }
     let isPrivate = isDirectory && Self.isDataDirectory(location)
     if scope.ignored != nil, scope.inclusions.isEmpty {

@@ -112,7 +112,7 @@ package struct CodeScan {
   private mutating func follow(_ link: String, as path: String) throws(FileError) -> (Entry, CodeFilter.Scope) {
     let location = filter.absolute(link)
     guard let target = try? OpenFile(location, flags: OpenFile.locating).location() else {
-      throw Self.refusal(ofLink: link, "leads nowhere")
+      throw Self.refusal(ofLink: link, "leads out of the code")
     }
     guard RelativePath.contains(filter.root, target) else { throw Self.refusal(ofLink: link, "leads out of the code") }
     let source = String(decoding: target.utf8.dropFirst(filter.root.utf8.count + 1), as: UTF8.self)

@@ -105,7 +105,11 @@ extension ServiceKeeper {
     for service in directory.all where service.shouldRun && service.count > 0 && !local.catalog.isHeld {
       var found: [(kind: Problem.Kind, cause: String, remedy: String)] = []
       let halt = await records?.rollout(of: service).halt
-      if let halt { found.append((.serviceHalted, halt.cause, "correct the service, or retry with `service restart`")) }
+      // A deployment undoes its failure by itself, and reports it.
+      let isDeploying = local.catalog.deployments[service.runner]?.next.map { $0.stage != .halted } == true
+      if let halt, !isDeploying {
+        found.append((.serviceHalted, halt.cause, "correct the service, or retry with `service restart`"))
+      }
       let copies = await reports(of: [service.name], measuresMemory: false)
       let unhalted = copies.filter { $0.revisionID != halt?.revisionID }
       var failing = unhalted.first { $0.isFailing && $0.restarts >= 2 }

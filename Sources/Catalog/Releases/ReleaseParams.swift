@@ -54,10 +54,12 @@ extension Params {
     guard optional("install")?.objectValue != nil else { throw invalid("install", expected: expected) }
     let fields = try params("install")
     let patterns = "a list of 1 to 100 paths or patterns inside the code"
-    let files: [String]? = try fields.list("files", count: 1...100, expected: patterns) {
-      $0.stringValue.flatMap { PathPattern.isInside($0) && !$0.hasZeroByte ? $0 : nil }
-    }
+    let files: [String]? = try fields.list("files", count: 1...100, expected: patterns) { $0.stringValue }
     guard let files else { throw fields.invalid("files", expected: patterns) }
+    for text in files where !PathPattern.isInside(text) || text.hasZeroByte {
+      throw .invalidField(
+        fields.field("files"), "has \"\(text.shortened(toBytes: 200))\", which is not inside the code")
+    }
     guard let command = try fields.command("command") else { throw fields.invalid("command", expected: "a command") }
     return RunnerCode.Install(files: files, command: command)
   }
@@ -99,7 +101,8 @@ extension Release {
   /// Applies the rules for new releases, which must not keep a stored one from loading.
   func validate(_ params: Params) throws(JSONRPCError) {
     if params.optional("code") != nil { try params.params("code").refuseOthers(than: RunnerCode.fields) }
-    let install = code?.install == nil ? nil : try params.params("code").params("install")
+    let install =
+      code?.install == nil || params.optional("code") == nil ? nil : try params.params("code").params("install")
     try install?.refuseOthers(than: ["files", "command"])
     if params.optional("code") != nil, code?.rules.strict == nil {
       try install?.checkScript("command")

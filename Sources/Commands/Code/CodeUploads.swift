@@ -46,7 +46,7 @@ struct CodeUploads {
     guard let (files, id) = trees[ExactText(runner)] else {
       throw .failed("this cluster does not have the files of runner \(runner); replace code.id with code.from")
     }
-    StandardStreams.error("\(runner): uploading what is new of \(Self.size(of: files.namedTree.files))\n")
+    StandardStreams.error("\(runner): uploading the changes among \(Self.size(of: files.namedTree.files))\n")
     let console = JobConsole()
     defer { console.clearProgress() }
     let stored: String

@@ -7,6 +7,8 @@ struct DeploymentWatch {
   private let node: NodeConnection
   /// The latest line about each runner, migration and service.
   private var shown: [String: String] = [:]
+  /// The runners whose migrations are no news.
+  private var migrated: Set<String> = []
 
   /// Behind a load balancer, a node may respond that has yet to learn of the deployment.
   private static let replicationTime = Duration.seconds(10)
@@ -27,13 +29,17 @@ struct DeploymentWatch {
       }
       // A rollback may have asked a halted deployment to undo itself.
       let isResumed = first["outcome"] == "halted"
-      let locked = try await follow(first) { $0["outcome"]?.isNull == false || !Self.mayWithdraw($0) }
+      for part in first["runners"]?.elements ?? [] where part["migration"]?["state"] == "succeeded" || isResumed {
+        migrated.insert(part[cell: "name"])
+      }
+      let locked = try await follow(first, isQuiet: true) { $0["outcome"]?.isNull == false || !Self.mayWithdraw($0) }
       guard locked["outcome"] != "withdrawn" else {
         try await Task.sleep(for: .milliseconds(Int.random(in: 100...600)))
         continue
       }
       await accepted(result)
       guard waits else { return locked }
+      showProgress(of: locked)
       return try await follow(locked) {
         $0["outcome"]?.isNull == false && !(isResumed && $0["ended_at"] == first["ended_at"])
       }
@@ -54,7 +60,8 @@ struct DeploymentWatch {
     }
   }
 
-  private mutating func follow(_ first: JSON, until isDone: (JSON) -> Bool) async throws -> JSON {
+  private mutating func follow(_ first: JSON, isQuiet: Bool = false, until isDone: (JSON) -> Bool) async throws -> JSON
+  {
     var (deployment, foundAt, pause) = (first, ContinuousClock.now, Duration.milliseconds(10))
     while !isDone(deployment) {
       try await Task.sleep(for: pause)
@@ -69,7 +76,7 @@ struct DeploymentWatch {
           "the cluster finishes or undoes the deployment by itself; `\(Self.historyCommand(first))` shows the outcome")
         throw failure
       }
-      showProgress(of: deployment)
+      if !isQuiet { showProgress(of: deployment) }
     }
     return deployment
   }
@@ -80,7 +87,9 @@ struct DeploymentWatch {
       if let nodes = Self.describe(part["nodes"]?.elements ?? []) {
         show("\(runner): release \(part[cell: "release"]) is \(nodes)", as: "nodes \(runner)")
       }
-      guard let migration = part["migration"], !migration.isNull, migration["state"] != "waiting" else { continue }
+      guard let migration = part["migration"], !migration.isNull, migration["state"] != "waiting",
+        !migrated.contains(runner)
+      else { continue }
       show("\(runner): running before_update on \(migration[cell: "node"])", as: "migration \(runner)")
       // That of a failure comes with its error.
       if migration["state"] == "succeeded" {

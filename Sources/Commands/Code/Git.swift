@@ -68,13 +68,21 @@ struct Git {
     return id + (changes.output.isEmpty ? "" : "+dirty")
   }
 
-  /// Whether a file lies in a checkout that does not track it.
+  /// Whether Git keeps a file out of its repository: it is untracked in a checkout, or ignored before the first commit.
+  /// A link counts as the file that it leads to.
   static func isUntracked(_ path: String) throws(FileError) -> Bool {
-    let names = RelativePath.components(path)
-    guard let git = try Git(in: names.dropLast().joined(separator: "/") + "/"), try git.isInRepository(),
-      try git.run(["rev-parse", "--verify", "-q", "HEAD"]).status == 0
-    else { return false }
-    return try git.require(["--literal-pathspecs", "ls-files", "-z", "--", names[names.count - 1]]).output.isEmpty
+    let real = try OpenFile(path, flags: O_RDONLY | O_NONBLOCK).location()
+    func git(around file: String) throws(FileError) -> Git? {
+      let found = try Git(in: RelativePath.components(file).dropLast().joined(separator: "/") + "/")
+      return try found?.isInRepository() == true ? found : nil
+    }
+    // A pipe has no directory.
+    guard real.hasPrefix("/"), let own = try git(around: real) else { return try git(around: path) != nil }
+    let name = RelativePath.components(real).last ?? ""
+    if try own.run(["rev-parse", "--verify", "-q", "HEAD"]).status != 0 {
+      return try own.run(["check-ignore", "-q", "./\(name)"]).status == 0
+    }
+    return try own.require(["--literal-pathspecs", "ls-files", "-z", "--", name]).output.isEmpty
   }
 
   private func isInRepository() throws(FileError) -> Bool {

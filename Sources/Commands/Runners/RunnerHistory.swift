@@ -41,8 +41,7 @@ struct RunnerHistory: AsyncParsableCommand {
 
   private func row(_ deployment: JSON) -> [String] {
     let part = part(of: deployment)
-    var changes = (deployment["changes"]?.elements ?? []).map { $0.cells("kind", "name").joined(separator: " ") }
-    if changes.isEmpty, deployment["kind"] == "set" { changes = ["variables"] }
+    let changes = (deployment["changes"]?.elements ?? []).map { $0.cells("kind", "name").joined(separator: " ") }
     let commit = deployment["commit"]?.stringValue.map {
       String($0.prefix(12)) + ($0.count > 12 && $0.hasSuffix("+dirty") ? "+dirty" : "")
     }

@@ -52,7 +52,7 @@ package struct TreeBuilder: Sendable {
     let (command, directory) = (try CodeCommand(.install, of: code, allowed: allowed, launcher), trees.directory)
     try await trees.beginWork(on: layer)
     defer { trees.endWork(on: layer) }
-    if trees.isReady(layer) { return }
+    if await !trees.discardIfDamaged(layer), trees.isReady(layer) { return }
     try await making(layer, from: files, for: command.account, fetch: fetch) { _ in
       try await command.build(code.install?.command ?? "", in: layer)
       return try await SideThreads.files.run { try directory.complete(layer: layer) }

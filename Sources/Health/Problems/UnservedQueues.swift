@@ -9,6 +9,8 @@ actor UnservedQueues: NodeActor, ProblemDetector {
   /// The runners that had ready jobs at the latest search.
   private var busyRunners: [RunnerName] = []
   private var checksUntilSearch = 0
+  /// Since when each runner's ready jobs have waited for a node to prepare their code.
+  private var codeWaits: [RunnerName: ContinuousClock.Instant] = [:]
 
   /// A node with more runners searches them less often, so that idle ones add no CPU time.
   private static let runnersPerCheck = 100
@@ -24,7 +26,7 @@ actor UnservedQueues: NodeActor, ProblemDetector {
       (busyRunners, checksUntilSearch) = (names, total / Self.runnersPerCheck)
     }
     return await unservedQueues(among: busyRunners, known: check.subjects(of: .queueUnserved))
-      + starvingJobs(among: busyRunners)
+      + starvingJobs(among: busyRunners) + queuesWithoutCode(among: busyRunners)
   }
 
   /// A leased job stays on its node when its runner moves, and a busy worker calls the new owner only afterwards.
@@ -85,6 +87,23 @@ actor UnservedQueues: NodeActor, ProblemDetector {
       }
     }
     return problems
+  }
+
+  /// Finds the runners whose jobs wait for a `prepare` that may hang. One that fails is a problem of its own.
+  private func queuesWithoutCode(among names: [RunnerName]) async -> [Problem] {
+    var reasons: [RunnerName: String] = [:]
+    for name in names where local.lacksCode(of: name) && !local.catalog[name].isPaused {
+      guard let tree = local.catalog.deployments.current(of: name).code?.tree, local.trees.failure(of: tree) == nil,
+        let runner = await local.runners[name], let needs = await runner.queue.waitingNeeds.first
+      else { continue }
+      reasons[name] = await self.reasons.missingCode(for: needs, runner)
+    }
+    codeWaits = Dictionary(reasons.keys.map { ($0, codeWaits[$0] ?? .now) }) { $1 }
+    return reasons.filter { codeWaits[$0.key, default: .now] + .seconds(TestDelays.capped(50)) < .now }.map {
+      Problem(
+        .queueUnserved, subject: $0.key.rawValue, runner: $0.key, cause: $0.value,
+        remedy: "if its install or prepare hangs on \(node), correct that cause, such as a package index that is down")
+    }
   }
 
   private static var workerPatience: Duration { .seconds(40) }

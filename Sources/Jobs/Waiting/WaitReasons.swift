@@ -127,7 +127,7 @@ package actor WaitReasons: NodeActor {
   }
 
   /// Explains why a job waits while none of the nodes that could execute it has its runner's code.
-  private func missingCode(for job: Backlog.Needs, _ runner: Runner) async -> String? {
+  package func missingCode(for job: Backlog.Needs, _ runner: Runner) async -> String? {
     let name = runner.name
     guard local.lacksCode(of: name), runner.workers != .remote,
       runner.workers == .cluster || runner.executors.contains(job.executor)

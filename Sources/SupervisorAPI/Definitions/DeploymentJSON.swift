@@ -21,7 +21,12 @@ extension SupervisorAPI {
     _ plan: DeploymentPlan, for grant: Grant, nodes: [RunnerName: [CodeProgress]] = [:], services: [ServiceStatus] = []
   ) -> JSON {
     let (progress, readsAll) = (plan.progress, plan.runners.allSatisfy(grant.allows))
-    let changes = plan.changes.filter { $0.runners.allSatisfy(grant.allows) }
+    // A change of the release alone is in no definition.
+    let (noun, defined) = (DefinitionKind.runner.noun, Set(plan.changes.map(\.title)))
+    let released = plan.parts.filter { $0.before != $0.after && !defined.contains("\(noun) \($0.runner)") }
+    let changes =
+      released.filter { grant.allows($0.runner) }.map { (noun, $0.runner.rawValue, "update") }
+      + plan.changes.filter { $0.runners.allSatisfy(grant.allows) }.map { ($0.noun, $0.name.rawValue, $0.action) }
     let undoNote = progress.undoError.map { "the undo has failed: \($0)" }
     let parts = plan.parts.filter { grant.allows($0.runner) }
     return [
@@ -32,7 +37,7 @@ extension SupervisorAPI {
       "notes": JSON(strings: readsAll ? progress.notes + [undoNote].compactMap(\.self) : []),
       "runners": .array(parts.map { describe($0, of: plan, nodes: nodes[$0.runner] ?? []) }),
       "changes": .array(
-        changes.map { ["kind": .string($0.noun), "name": .string($0.name.rawValue), "action": .string($0.action)] }),
+        changes.map { ["kind": .string($0), "name": .string($1), "action": .string($2)] }),
       "services": .array(services.map(\.progress)),
     ]
   }

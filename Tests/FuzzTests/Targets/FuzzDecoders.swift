@@ -18,7 +18,7 @@ import Supervisor
 /// The first byte of an input selects who reads the rest: "A" the first case, "B" the second. Add new cases at the end.
 enum FuzzTarget: CaseIterable {
   case packet, state, frames, introduction, values, membership, records, sealed, schedule, credentials
-  case service, template, webhook, file, deployment, note, spool
+  case service, template, webhook, file, deployment, note, spool, plan, variables
 
   init(_ byte: UInt8) { self = Self.allCases[Int(byte &- UInt8(ascii: "A")) % Self.allCases.count] }
 
@@ -54,6 +54,8 @@ enum FuzzTarget: CaseIterable {
     case .webhook: return readWebhook(bytes)
     case .file: return readFile(bytes)
     case .deployment: return readDeployment(bytes)
+    case .plan: return readPlan(bytes)
+    case .variables: return readVariables(bytes)
     case .note: return readNote(bytes)
     case .spool: return readSpoolFile(bytes)
     }

@@ -21,7 +21,14 @@ func readService(_ bytes: [UInt8]) -> Bool {
 func readDeployment(_ bytes: [UInt8]) -> Bool {
   guard let deployment = Deployment(record(.deployment, bytes)) else { return false }
   precondition(Deployment(record(.deployment, deployment.body)) == deployment, "\(deployment)")
-  _ = deployment.next?.ownMigration
+  _ = deployment.nextNumber
+  return true
+}
+
+func readPlan(_ bytes: [UInt8]) -> Bool {
+  guard let plan = DeploymentPlan(record(.plan, bytes)) else { return false }
+  precondition(DeploymentPlan(record(.plan, plan.body))?.progress.step == plan.progress.step, "\(plan)")
+  _ = plan.begun.map(\.service)
   return true
 }
 

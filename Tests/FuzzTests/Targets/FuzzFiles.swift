@@ -27,7 +27,9 @@ func readFile(_ bytes: [UInt8]) -> Bool {
 }
 
 private func parse(_ bytes: [UInt8]) -> DefinitionFile? {
-  try? DefinitionFile(InputText(bytes, named: "fuzz"), in: "/nonexistent", as: nil)
+  // Its path is opened while the file is parsed.
+  if ["env_file", "env-file"].contains(where: { bytes.contains($0.utf8) }) { return nil }
+  return try? DefinitionFile(InputText(bytes, named: "fuzz"), in: "/nonexistent", as: nil)
 }
 
 private func validFields(of file: DefinitionFile) -> JSONObject? {
@@ -62,3 +64,5 @@ private func printAndRead(_ entry: JSONObject, named name: String, _ kind: Defin
   let text = YAMLWriter.text(of: file)
   return (text, parse(Array(text.utf8)).flatMap(validFields)?[kind.list]?[0]?.objectValue)
 }
+
+func readVariables(_ bytes: [UInt8]) -> Bool { (try? EnvFile.variables(in: InputText(bytes, named: "fuzz"))) != nil }

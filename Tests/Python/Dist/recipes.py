@@ -43,6 +43,7 @@ def without_index(definition, host):
     file = yaml.safe_load(definition)
     relocate = 'sed -i "1c #!$PWD/.venv/bin/python" .venv/bin/celery .venv/bin/gunicorn'
     for runner in file["runners"].values():
+        del runner["code"]["install"]
         runner["code"]["prepare"] = f"cp -R {host.sandbox.path}/virtualenv .venv; {relocate}"
     return json.dumps(file)
 

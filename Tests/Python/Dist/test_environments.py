@@ -111,7 +111,9 @@ def test_virtualenv(node):
     wheel = Path(shutil.copy(artifact("*.whl"), project))
     (project / "requirements.txt").write_text(f"--no-index\n./{wheel.name}\n")
     (project / "report.py").write_text("import hero_supervisor; print(hero_supervisor.__file__)")
-    assert "/.venv/lib/" in deploy(node, project, *blocks(node.sandbox.path)[:2])
+    definition, commands = blocks(node.sandbox.path)[:2]
+    definition = definition.replace("[requirements.txt]", f"[requirements.txt, {wheel.name}]")
+    assert "/.venv/lib/" in deploy(node, project, definition, commands)
 
 
 def test_a_runner_carries_its_image(node):

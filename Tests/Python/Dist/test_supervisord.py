@@ -75,7 +75,7 @@ def test_the_translated_program_gets_what_supervisord_gives_it(host):
 
 
 def test_env_file(host):
-    host.write("/srv/shop/.env", "# A comment\nGREETING='good day'\n")
+    host.write("mailer.env", "# A comment\nGREETING='good day'\n")
     apply(host, "Read an env file")
     assert facts(host)[0]["GREETING"] == "good day"
 

@@ -67,6 +67,7 @@ def execute(steps: list[Step], binary: Path, work: Path, results: Path) -> None:
         "HERO_DATA_DIR": str(work / "data"),
         "PYTHONPATH": str(ROOT / "clients/python"),
         "PYTHONDONTWRITEBYTECODE": "1",
+        "HERO_TEST_TRIAL_SECONDS": "0",
         "CHECK_RESULTS": str(results),
     }
     # A node that stalls for a few seconds stays a member. On other pages, this setting would turn clustering on.

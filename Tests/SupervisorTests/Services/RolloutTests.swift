@@ -95,6 +95,32 @@ import Testing
     #expect(rollout.step(at: node, copies: copies, isComplete: true) == .halt(RolloutHalt(at: copies[0])))
   }
 
+  private static func copies(_ states: (node: String, revision: Int, state: CopyStatus.State, seconds: Double)...)
+    -> [CopyReport]
+  {
+    states.map {
+      var copy = CopyReport(
+        service: ServiceName(trusted: "s"), node: NodeName(trusted: $0.node), replica: 0, revisionID: $0.revision)
+      (copy.state, copy.healthySeconds) = ($0.state, $0.seconds)
+      return copy
+    }
+  }
+
+  @Test func `only the first new copy must pass the trial`() {
+    let (rollout, node) = (Rollout(target: 2, previous: 1, trialSeconds: 10), NodeName(trusted: "c"))
+    let early = Self.copies(("a", 2, .healthy, 3), ("c", 1, .healthy, 99))
+    #expect(rollout.step(at: node, copies: early, isComplete: true) == .wait)
+    let later = Self.copies(("a", 2, .healthy, 11), ("b", 2, .healthy, 0), ("c", 1, .healthy, 99))
+    #expect(rollout.step(at: node, copies: later, isComplete: true) == .replace(replica: 0))
+  }
+
+  @Test(arguments: [1, 2]) func `a copy that awaits its code holds up no other`(revision: Int) {
+    let copies = Self.copies(("a", 1, .healthy, 99), ("b", revision, .preparing, 0))
+    #expect(
+      Rollout(target: 2, previous: 1).step(at: NodeName(trusted: "a"), copies: copies, isComplete: true)
+        == .replace(replica: 0))
+  }
+
   @Test func `changes take one copy down at a time, and halt at a bad one`() {
     for seed in TestSeed.values(30) {
       var history = History(seed: seed)
