@@ -104,9 +104,19 @@ def jobs(node):
         yield from values(f"job {label} ends: result", node.call("job.result", job_id=name))
 
 
+def roll_back(node, name):
+    """Returns the runner's settings afterwards. Since 0.7.0, the call returns as soon as it has begun a plan."""
+    settings = node.call("runner.rollback", name=name)
+    if "deployment" not in settings:
+        return settings
+    plan = await_outcome(node, settings["deployment"]["id"])
+    assert plan["outcome"] == "succeeded", plan
+    return node.call("runner.get", name=name)
+
+
 def rollbacks(node):
     yield f"service restarted returns to {node.call('service.rollback', name='restarted')['env_vars']}"
-    yield from values("runner app after a rollback", node.call("runner.rollback", name="app"), ["released_at"])
+    yield from values("runner app after a rollback", roll_back(node, "app"), ["released_at"])
     yield from values("a job after the rollback: result", node.call("job.run", job=job("rolled-back", "app", REPORT)))
 
 

@@ -44,16 +44,16 @@ def expect_version(node, report):
 def roll_back_without_a_history(node):
     before = node.call("runner.get", name="app")
     assert node.call("deployment.list", runner="app") == []
-    assert "deployment" not in node.call("runner.rollback", name="app")
-    assert node.call("runner.get", name="app")["release"] == before["previous_release"]
+    assert deployments.roll_back(node, "app")["release"] == before["previous_release"]
     expect_version(node, FIRST)
 
 
 def refuse_code_without_a_plan(node):
-    """The command line of 0.6.0 begins with such a call."""
-    before = node.call("runner.get", name="app")
-    error = node.respond("config.apply", {"name": "app", "runners": [{"name": "app", "code": {"prepare": "true"}}]})
-    assert error["error"]["code"] == WRONG_STATE and "upgrade" in error["error"]["message"].lower(), error
+    """The command line of 0.6.0 sends `services_only` with code."""
+    before, file = node.call("runner.get", name="app"), {"runners": [{"name": "app", "code": {"prepare": "true"}}]}
+    for options, remedy in ({}, "deploy"), ({"services_only": True}, "upgrade"):
+        error = node.respond("config.apply", {"name": "app", "prune": False} | file | options)["error"]
+        assert error["code"] == WRONG_STATE and remedy in error["message"].lower(), error
     assert node.call("runner.get", name="app") == before
 
 

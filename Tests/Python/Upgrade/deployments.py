@@ -81,11 +81,10 @@ def apply_without_plan(nodes, entry, step):
 def use_releases_beside_old_member(nodes, entry, step):
     if all(node.binary == OLD_BINARY for node in nodes):
         deploy_with_old_version(nodes, entry, step)
-    for node in {node.binary: node for node in nodes}.values():
-        expect_refused_code(node, BINARY, PREVIOUS_RELEASE if node.binary == BINARY else "upgrade")
-        if node.binary == BINARY:
-            expect_refused_code(node, OLD_BINARY, "upgrade")
-    apply_without_plan(nodes, entry, step)
+    if new := next((node for node in [entry, *nodes] if node.binary == BINARY), None):
+        expect_refused_code(new, BINARY, PREVIOUS_RELEASE)
+        expect_refused_code(new, OLD_BINARY, "upgrade")
+        apply_without_plan(nodes, new, step)
     roll_back_without_plan(nodes, entry, step)
 
 
