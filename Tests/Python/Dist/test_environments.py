@@ -125,7 +125,8 @@ def test_a_runner_carries_its_image(node):
         archive.chmod(0o644)
         pulling = definition.replace(f"pull {IMAGE}", f"pull docker-archive:{archive}")
         assert deploy(node, project, pulling, commands) == f"ID={release}\n"
-    wait_for("the first image to be deleted", lambda: len([*node.data.glob("**/.hero-container")]) == 2)
+    images = "code/*/home/.hero-container"
+    wait_for("the first image to be deleted", lambda: len([*node.data.glob(images)]) == 2)
     node.cli("runner", "rollback", "shop")
     assert node.cli(*shlex.split(commands.splitlines()[1])[1:]).stdout == "ID=second\n"
 
