@@ -15,6 +15,8 @@ struct AlertEvent: Sendable {
   private var job: Job?
   /// The runner of a deployment.
   private var runner: RunnerName?
+  /// The webhooks that were created after it.
+  var latecomers: Set<String> = []
   /// Distinguishes the message's id, if the nodes share a value that does.
   private var stamp: String?
 
@@ -68,7 +70,7 @@ struct AlertEvent: Sendable {
     return nil
   }
 
-  /// Returns an event for each runner of the deployments that have ended lately. A new webhook is not told of others.
+  /// Returns an event for each runner of the deployments that have ended lately.
   static func ends(of plans: [DeploymentPlan], at now: Timestamp) -> [AlertEvent] {
     plans.flatMap { plan -> [AlertEvent] in
       guard let outcome = plan.progress.finalOutcome, outcome != .withdrawn, let end = plan.progress.endedAt,
@@ -99,7 +101,7 @@ struct AlertEvent: Sendable {
   }
 
   func concerns(_ hook: Webhook) -> Bool {
-    guard hook.alerts.contains(kind) else { return false }
+    guard hook.alerts.contains(kind), !latecomers.contains(hook.name) else { return false }
     if let runner { return hook.filter.runners?.contains(runner) != false }
     guard let job else { return true }
     return hook.filter.runners?.contains(job.runner) != false && hook.filter.callerID?.isExactly(job.callerID) != false

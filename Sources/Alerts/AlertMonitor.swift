@@ -23,6 +23,7 @@ package actor AlertMonitor {
   private let delivery: AlertDelivery
   private var planner: AlertPlanner
   private var missedRuns = MissedRuns()
+  private var endedDeployments = EndedDeployments()
   /// The latest survey; `nil` while no webhook takes problems.
   private var survey: ProblemSurvey?
   private var isSurveyNew = false
@@ -105,7 +106,7 @@ package actor AlertMonitor {
   private func events(among members: [Member]) async -> [AlertEvent] {
     let (problems, schedules) = (await registry.problems.commonProblems(among: members), records.schedules)
     return problems.compactMap { AlertEvent.derived(from: $0, members: members, schedules: schedules) }
-      + missedRuns.events(in: schedules) + AlertEvent.ends(of: registry.catalog.deployments.plans, at: .now)
+      + missedRuns.events(in: schedules)
   }
 
   /// Reads the leases in a task of its own, because alerts must not wait for the database.
@@ -142,7 +143,8 @@ package actor AlertMonitor {
   private func updateRecords(for hooks: [Webhook]) async {
     let members = await members
     let present = Set(members.filter(\.isPresent).map(\.name) + [node.member])
-    let events = hooks.allSatisfy { $0.alerts.isEmpty } ? [] : await events(among: members)
+    var events = hooks.allSatisfy { $0.alerts.isEmpty } ? [] : await events(among: members)
+    events += endedDeployments.events(of: registry.catalog.deployments.plans, for: hooks)
     if hooks.contains(where: { !$0.alerts.isEmpty }) { updateLeaseholders(among: members) }
     let situation = AlertPlanner.Situation(
       hooks: hooks, alerts: records.alerts.all, events: events, survey: survey, isSurveyNew: isSurveyNew,

@@ -13,7 +13,7 @@ actor PlanKeeper: NodeActor {
   private var halts: [RunnerName: ContinuousClock.Instant] = [:]
 
   /// Records reach the nodes in any order, and a client may still ask for a withdrawn plan.
-  private static let strayTime = Duration.seconds(60)
+  private static let strayTime = Duration.seconds(3 * TestDelays.capped(20))
 
   init(_ core: NodeCore) { self.core = core }
 
@@ -32,7 +32,8 @@ actor PlanKeeper: NodeActor {
       }
       await tidy(in: cluster)
       // Owners and leases change without notice.
-      await changes.wait(after: seen, atMost: !open.isEmpty ? .milliseconds(250) : strays.isEmpty ? nil : .seconds(10))
+      await changes.wait(
+        after: seen, atMost: !open.isEmpty ? .milliseconds(250) : strays.isEmpty ? nil : Self.strayTime / 6)
       try? await core.loop.sleep(for: .milliseconds(10))
     }
   }
