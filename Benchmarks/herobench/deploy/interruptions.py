@@ -39,9 +39,8 @@ def killed(site: DjangoSite, victim: str, command: subprocess.Popen[bytes]) -> I
 
 
 class Series:
-    def __init__(self, site: DjangoSite, patience: int) -> None:
-        self._site, self._patience = site, patience
-        self._working = site.commit()
+    def __init__(self, site: DjangoSite) -> None:
+        self._site, self._working = site, site.commit()
         site.apply()
 
     def _latest(self) -> dict[str, Any]:
@@ -64,7 +63,7 @@ class Series:
         if plan["outcome"]:
             raise SystemExit(f"no figure: the deployment has ended before the step {step}: {plan}")
         with killed(site, victim, command), contextlib.suppress(AssertionError):
-            wait_for("the end", lambda: self._latest()["outcome"], self._patience)
+            wait_for("the end", lambda: self._latest()["outcome"])
         command.kill()
         ended = self._latest()
         outcome, migration = ended["outcome"], ended["runners"][0]["migration"] or {}
@@ -74,7 +73,7 @@ class Series:
         may_fail = is_broken or victim == "owner" and migration.get("state") in ("running", "failed")
         is_right = outcome == "failed" and may_fail or outcome == "succeeded" and not is_broken
         with contextlib.suppress(AssertionError):
-            wait_for("one version", lambda: site.versions() == {self._working}, self._patience)
+            wait_for("one version", lambda: site.versions() == {self._working})
         found = site.versions()
         print(
             f"  {version}. {'broken' if is_broken else 'good'}, {victim} killed while {plan['step']}: {outcome}; "
@@ -85,7 +84,7 @@ class Series:
 
 
 def measure(binary: str, options: argparse.Namespace, stack: contextlib.ExitStack) -> bool:
-    series = Series(DjangoSite(binary, options.store, stack), options.patience)
+    series = Series(DjangoSite(binary, options.store, stack))
     victims = ["CLI", "owner", *(["database"] if options.store == "postgres" else [])]
     cases = itertools.islice(zip(itertools.cycle(victims), itertools.cycle(MOMENTS)), options.interruptions)
     # After a failure, the next deployment would be a second command.
