@@ -96,7 +96,7 @@ extension MethodTraits {
     "runner.resume": MethodTraits(scopes: [.register], subjects: [Subject(["name"], "runner")]),
     "deployment.get": MethodTraits(scopes: [.user, .register, .read], isOpen: true),
     "deployment.list": MethodTraits(scopes: [.user, .register, .read], isOpen: true),
-    "runner.rollback": MethodTraits(scopes: [.register], alsoScope: .user, subjects: [Subject(["name"], "runner"), Subject(["to"], "to")]),
+    "runner.rollback": MethodTraits(scopes: [.register], alsoScope: .user, subjects: [Subject(["name"], "runner"), Subject(["to"], "to"), Subject(["undo"], "undo")]),
     "runner.defaults": MethodTraits(scopes: [.user, .register, .read], isOpen: true),
     "runner.set_defaults": MethodTraits(scopes: [.admin], subjects: [Subject(["workers"], "workers"), Subject(["concurrency"], "concurrency"), Subject(["reset"], "reset")]),
     "jobs.stop": MethodTraits(scopes: [.user], subjects: [Subject(["filter", "runner"], "runner"), Subject(["filter", "status"], "status"), Subject(["filter", "caller_id"], "caller_id"), Subject(["filter", "context_id"], "context_id"), Subject(["filter", "created_from"], "created_from"), Subject(["filter", "created_before"], "created_before"), Subject(["filter", "search"], "search"), Subject(["filter", "ran_on"], "ran_on"), Subject(["filter", "min_attempts"], "min_attempts"), Subject(["dry_run"], "dry_run"), Subject(["force"], "force"), Subject(["ids"], "jobs"), Subject(["plan"], "jobs")]),

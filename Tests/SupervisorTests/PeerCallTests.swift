@@ -290,6 +290,7 @@ private func callReleases(_ node: Peer, _ peer: PeerCallTests.Recorder) async th
   }
   try await peer.returning(progress) { try await node.call(Calls.codeProgress, (runner, "token")) }
   try await peer.returning(true) { try await node.call(Calls.hasTree, "tree") }
+  try await peer.returning(["tree"]) { try await node.call(Calls.checkTrees, ["tree", "other"]) }
 }
 
 private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async throws {

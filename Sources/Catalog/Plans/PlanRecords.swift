@@ -95,7 +95,7 @@ package struct PlanRecords: Sendable {
     let (number, author) = (deployment.history.last?.number ?? 0, directory.plan(id)?.author.name ?? "another key")
     return .conflict(
       "Deployment \(number) of runner \"\(runner)\" by \(author) is still running; wait for it, or undo it with "
-        + "`hero-supervisor runner rollback \(runner)`",
+        + "`hero-supervisor runner rollback \(runner) --undo \(number)`",
       data: [
         "runner": .string(runner.rawValue), "deployment": .string(id), "number": JSON(count: number),
         "by": .string(author),

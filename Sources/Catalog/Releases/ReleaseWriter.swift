@@ -41,18 +41,20 @@ package struct ReleaseWriter: Sendable {
     if before != after { try await plans.addFinished([], of: [runner: (before, after)], name: nil, by: access) }
   }
 
-  /// Begins a rollback, or asks the plan that holds the runner to undo itself.
+  /// Begins a rollback, or asks the plan that holds the runner to undo itself. A running rollback is only followed,
+  /// since undoing it would bring back what both callers want gone.
   /// - Returns: the plan to follow; `nil` if the release was set without one.
   package func rollBack(
     _ runner: RunnerName, to number: Int?, _ terms: DeploymentPlan.Terms, by author: PlanAuthor,
     _ writers: CatalogWriters
-  ) async throws -> DeploymentPlan? {
+  ) async throws -> (plan: DeploymentPlan, isUndone: Bool)? {
     try authorize(runner, author)
-    if let earlier = try plans.repeated(terms, by: author) { return earlier }
+    if let earlier = try plans.repeated(terms, by: author) { return (earlier, false) }
     let known = try await host.changeDeployment(of: runner) { _ in }
     if let id = known.next?.plan {
       if number != nil { try plans.requireFree(known) }
-      return try await undo(id, holding: known, by: author)
+      if let plan = directory.plan(id), plan.kind == .rollback, known.next?.stage != .halted { return (plan, false) }
+      return (try await undo(id, holding: known, by: author), true)
     }
     guard try await plans.areAvailable(), known.next == nil else {
       if number != nil { try await plans.requireAvailable() }
@@ -61,7 +63,17 @@ package struct ReleaseWriter: Sendable {
     }
     let plan = try await Rollback(of: known, to: number, by: author, writers).plan(terms)
     if !plan.parts[0].after.isEmpty { try await requireOwnQueue(runner) }
-    return try await plans.store(plan)
+    return (try await plans.store(plan), false)
+  }
+
+  /// Asks the deployment with this number to undo itself, if it still holds the runner.
+  package func undo(_ number: Int, of runner: RunnerName, by author: PlanAuthor) async throws -> DeploymentPlan {
+    try authorize(runner, author)
+    let known = try await host.changeDeployment(of: runner) { _ in }
+    guard let id = known.history.first(where: { $0.number == number })?.plan, known.isHeld(by: id) else {
+      throw Self.refusal(runner, "has no running or halted deployment \(number), so nothing was changed")
+    }
+    return try await undo(id, holding: known, by: author)
   }
 
   private func undo(_ id: String, holding known: Deployment, by author: PlanAuthor) async throws -> DeploymentPlan {

@@ -8,8 +8,9 @@ struct RunnerRollback: AsyncParsableCommand {
     commandName: "rollback", abstract: "Return a runner to an earlier deployment.",
     discussion: """
       It restores the code, variables, settings, services, schedules and templates.
-      No migration runs or is undone. A second rollback goes further back. If a
-      deployment is running or halted, the command undoes that one instead.
+      No migration runs or is undone. A later rollback goes further back. If a
+      deployment is running or halted, the command undoes that one instead, but it
+      only follows a running rollback.
 
       EXAMPLES
         hero-supervisor runner rollback shop
@@ -22,12 +23,19 @@ struct RunnerRollback: AsyncParsableCommand {
     help: ArgumentHelp(
       "A successful deployment from `runner history`. (default: the one before the current)", valueName: "number"))
   var to: Int?
+  @Option(help: ArgumentHelp("Undo this running or halted deployment, or else change nothing.", valueName: "number"))
+  var undo: Int?
   @OptionGroup var progress: ServiceProgress
+
+  func validate() throws {
+    if to != nil, undo != nil { throw ValidationError("Use either --to or --undo.") }
+  }
 
   func run() async throws {
     let node = try NodeConnection.open(client)
     var params: JSONObject = ["name": .string(name)]
     if let to { params["to"] = .int(Int64(to)) }
+    if let undo { params["undo"] = .int(Int64(undo)) }
     var (watch, result) = (DeploymentWatch(at: node), JSON.null)
     let deployment = try await watch.run(waits: !progress.noWait) {
       try await node.call("runner.rollback", .object(params))

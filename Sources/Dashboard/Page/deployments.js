@@ -2,7 +2,7 @@
 
 import {actionButton, perform} from "./actions.js";
 import {connection} from "./connection.js";
-import {ask, notify} from "./dialog.js";
+import {ask} from "./dialog.js";
 import {cell, facts, h, showList, table} from "./dom.js";
 import {ago, firstLine, plainReason, runnerAddress, serviceAddress, someOf, state, took} from "./format.js";
 import {keepFresh, REGULARLY} from "./refresh.js";
@@ -149,7 +149,7 @@ export class History {
     const text = `Its code, variables, settings, services, schedules and templates return to those of ${new Date(target.started_at).toLocaleString()}`
       + `${release ? ` (release ${release})` : ""}. Running copies are replaced one at a time. Migrations are not undone.`;
     if (!await ask(`Roll ${this.#runner} back to deployment ${number}?`, {text, action: "Roll back", danger: true})) return;
-    await this.#request({to: number}, undefined, `${this.#runner} is rolling back to deployment ${number}.`);
+    await this.#request({to: number}, `${this.#runner} is rolling back to deployment ${number}.`);
   }
 
   async #undo(deployment) {
@@ -157,19 +157,11 @@ export class History {
     const names = someOf(deployment.runners.map(({name}) => name));
     const text = `The former definitions of ${names} are restored. Migrations are not undone.`;
     if (!await ask(`Undo deployment ${number}?`, {text, action: "Undo", danger: true})) return;
-    await this.#request({}, deployment.id, `Deployment ${number} is being undone.`);
+    await this.#request({undo: number}, `Deployment ${number} is being undone.`);
   }
 
-  /**
-   * `runner.rollback` undoes an unfinished deployment if there is one, and a finished one otherwise. So it is called only
-   * if the unfinished one is still the one, or the none, that the question was about.
-   */
-  async #request(params, unfinishedID, done) {
-    const runner = this.#runner;
-    const latest = await connection.call("deployment.list", {runner, limit: KEPT}).catch(error => notify(error.message, true));
-    if (!latest) return;
-    if (unfinishedOf(latest)?.id === unfinishedID) await perform("runner.rollback", {name: runner, ...params}, done);
-    else notify(`Nothing was changed, because a deployment of ${runner} has begun or ended in the meantime.`, true);
+  async #request(params, done) {
+    await perform("runner.rollback", {name: this.#runner, ...params}, done);
     this.#refresh();
     this.#onChange();
   }

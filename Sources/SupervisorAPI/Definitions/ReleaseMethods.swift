@@ -17,22 +17,29 @@ extension SupervisorAPI {
         try listDeployments(params, authenticator.admit(params, call))
       },
       "runner.rollback": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
-        let (name, grant) = try runner(params, call)
-        try params.refuseOthers(than: ["secret", "name", "to", "id"])
-        let (number, terms) = (try params.optionalInt("to", in: 0...(1 << 53)), try DeploymentPlan.Terms(params))
-        let plan = try await mapCatalogErrors { [writers] in
-          try await writers.releases.rollBack(name, to: number, terms, by: author(grant), writers)
-        }
-        var result = try await settings(of: name).objectValue ?? [:]
-        if let plan {
-          (result["deployment"], result["undoes"]) = (describe(plan, for: grant), .bool(plan.id != terms.id))
-        }
-        return .object(result)
+        try await rollBack(params, call)
       },
     ]
   }
 
   func author(_ grant: Grant) -> PlanAuthor { PlanAuthor(named: name(of: grant), grant) }
+
+  private func rollBack(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
+    let (name, grant) = try runner(params, call)
+    try params.refuseOthers(than: ["secret", "name", "to", "id", "undo"])
+    let (number, terms) = (try params.optionalInt("to", in: 0...(1 << 53)), try DeploymentPlan.Terms(params))
+    let undone = try params.optionalInt("undo", in: 1...(1 << 53))
+    if number != nil, undone != nil { throw params.invalid("undo", expected: "either it or to") }
+    let begun: (plan: DeploymentPlan, isUndone: Bool)? = try await mapCatalogErrors { [writers] in
+      if let undone { return (try await writers.releases.undo(undone, of: name, by: author(grant)), true) }
+      return try await writers.releases.rollBack(name, to: number, terms, by: author(grant), writers)
+    }
+    var result = try await settings(of: name).objectValue ?? [:]
+    if let begun {
+      (result["deployment"], result["undoes"]) = (describe(begun.plan, for: grant), .bool(begun.isUndone))
+    }
+    return .object(result)
+  }
 
   private func listDeployments(_ params: Params, _ grant: Grant) throws(JSONRPCError) -> JSON {
     let (directory, limit) = (registry.catalog.deployments, try params.optionalInt("limit", in: 1...100) ?? 10)

@@ -55,7 +55,7 @@ def test_apply_config_begins_a_deployment(node, client):
 
 
 def test_a_rollback_sends_only_what_is_given(node, client):
-    options = [{}, {"to": 0}, {"to": 6, "id": "back-1"}]
+    options = [{}, {"to": 0}, {"to": 6, "id": "back-1"}, {"undo": 7}]
     for given in options:
         assert client.rollback_runner("shop", **given)["deployment"] == RUNNING
     assert node.calls == [("runner.rollback", {"name": "shop", **given}) for given in options]

@@ -163,7 +163,7 @@ def test_a_halted_deployment_is_undone_only_by_a_key_that_may_and_only_once(page
     node.call("runner.rollback", name="wiki")
     wait_for("the undo", lambda: node.call("deployment.list", runner="wiki")[0]["outcome"] == "failed")
     page.confirm("Undo")
-    page.sees("Nothing was changed")
+    page.sees("deployment 4, so nothing was changed")
     assert is_undone() and node.call("runner.get", name="wiki")["release"] == second
 
     page.click("Log out")

@@ -124,6 +124,29 @@ def test_a_rollback_reaches_any_successful_deployment(app):
     assert column(app, "restores")[4:] == [1, 3] and len(app.lines("migrate")) == 4
 
 
+def test_a_running_rollback_is_undone_only_by_its_number(app):
+    for version in 1, 2, 3:
+        app.version(version, web=SINGLE).apply()
+
+    def begin():
+        begun = app.node.call("runner.rollback", name=app.name)["deployment"]
+        wait_for("the rollout", lambda: app.node.call("deployment.get", id=begun["id"])["step"] == "updating")
+        return begun
+
+    with app.holding("serve", 2):
+        begun = begin()
+        second = app.cluster.nodes[1].call("runner.rollback", name=app.name)
+        assert (second["deployment"]["id"], second["undoes"]) == (begun["id"], False)
+    assert app.wait_for_end(begun)["outcome"] == "succeeded"
+    with app.holding("serve", 1):
+        begin()
+        assert "nothing was changed" in app.roll_back("--undo", "4", check=False).stderr
+        assert error_code(app.node, "runner.rollback", name=app.name, undo=5, to=1) == -32602
+        app.roll_back("--undo", "5")
+    assert app.outcomes()[3:] == ["succeeded", "failed"]
+    app.check(2, copies=1)
+
+
 def test_a_repeated_rollback_goes_further_back(app):
     for version in 1, 2, 3:
         app.version(version, web=False).apply()
@@ -189,6 +212,11 @@ def test_webhooks_report_deployments(app, inbox):
     (failed,) = received("default")
     assert failed["type"] == "deployment.failed" and "web" in failed["data"]["reason"]
     assert failed["data"]["reason"] == app.latest()["error"].splitlines()[0]
+
+    app.node.call("webhook.create", **inbox.hook("late", runner=app.name, events=events))
+    app.version(3).apply()
+    wait_for("the next message", lambda: 3 in [message["data"]["number"] for message in received("late")])
+    assert len(received("late")) == 1
 
 
 def two_runners(app, value, command=IDLE):

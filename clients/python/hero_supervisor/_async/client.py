@@ -626,7 +626,9 @@ class AsyncClient:
         """
         return dict(await self.call("runner.update", {"name": name, **settings}))
 
-    async def rollback_runner(self, name: str, *, to: Optional[int] = None, id: Optional[str] = None) -> dict[str, Any]:
+    async def rollback_runner(
+        self, name: str, *, to: Optional[int] = None, id: Optional[str] = None, undo: Optional[int] = None
+    ) -> dict[str, Any]:
         """Begins to return a runner to an earlier deployment, or undoes the one that is running or halted.
 
         The result has the runner's settings and, unless the runner has no history, the `deployment` as JSON. It does
@@ -634,8 +636,9 @@ class AsyncClient:
 
         :param to: the number of a successful deployment; by default, the one before the current one.
         :param id: the ID of the new deployment. A repeat with the same ID does not go further back.
+        :param undo: the number of the running or halted deployment to undo. A running rollback is undone only so.
         """
-        return dict(await self.call("runner.rollback", _given({"name": name, "to": to, "id": id})))
+        return dict(await self.call("runner.rollback", _given({"name": name, "to": to, "id": id, "undo": undo})))
 
     async def deployment(self, id: str) -> Deployment:
         """Returns a deployment, with the progress of its nodes and services."""
