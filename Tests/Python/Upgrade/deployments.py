@@ -76,6 +76,7 @@ def apply_without_plan(nodes, entry, step):
     expect(entry.call("job.run", job=job(f"uncoded-{step}", "uncoded", "echo $STEP")), {"success": f"{step}\n"})
     for node in (node for node in nodes if node.binary == BINARY):
         expect(node.call("deployment.list"), [])
+    entry.call("service.delete", name="uncoded")
 
 
 def use_releases_beside_old_member(nodes, entry, step):
