@@ -235,6 +235,7 @@ public actor RunnerRegistry {
   /// Joins a cluster. Returns once this node knows what it owns and its runners accept jobs.
   public func join(_ cluster: ClusterNode) async {
     await placement.join(cluster)
+    await membership.noteJoin()
     await workKeeper.resumePeerJobs()
     await clusterWorker.start(as: clusterWork.profile(labels: context.labels[node]))
   }

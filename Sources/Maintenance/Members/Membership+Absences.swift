@@ -27,6 +27,11 @@ extension Membership {
     return await memberNote(.forgottenMember, name) != nil
   }
 
+  /// Call it once the node has joined. A member that fails during the rest of the start is reported, and not replaced.
+  package func noteJoin() {
+    if view.ownership.hasPeers { membersAtJoin = Array(view.ownership.members.values) }
+  }
+
   /// Runs until it is cancelled.
   package func watchAbsences() async {
     guard let cluster = view.cluster else { return }
@@ -39,7 +44,7 @@ extension Membership {
         var predecessor: Replacement.Vacancy?
         if let former = await cluster.predecessor { predecessor = await vacancy(of: former) }
         (awaitsPeers, replacement) = (
-          false, Replacement(by: me, among: Array(members.values), predecessor: predecessor)
+          false, Replacement(by: me, among: membersAtJoin ?? Array(members.values), predecessor: predecessor)
         )
       }
       if replacement?.isOver(at: GossipNode.now) == true { replacement = nil }

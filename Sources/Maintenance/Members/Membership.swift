@@ -9,6 +9,8 @@ package actor Membership: NodeActor {
   package nonisolated let ownership: any RunnerOwnership
   package nonisolated let faultReports: FaultReports
   private nonisolated let started = Timestamp.now
+  /// `nil` if the node was alone then.
+  var membersAtJoin: [Member]?
 
   package init(
     _ core: NodeCore, _ router: Router, _ placement: PlacementLoop, _ ownership: any RunnerOwnership,
