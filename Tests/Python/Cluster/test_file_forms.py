@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import subprocess
 
 import jsonschema
@@ -148,6 +149,7 @@ NO_STEP_KEYS = {
     "param",
     "resume",
     "from",
+    "keep-completed",
     "dry-run",
     "yes",
     "no-strict",
@@ -518,13 +520,17 @@ def examples():
                 yield path, text
 
 
-def test_every_example_fits_the_schema():
+def test_every_example_fits_the_schema(tmp_path):
     found = list(examples())
     assert len(found) > 15
     for path, text in found:
         print(path)
         validate(text)
         if path.suffix == ".yaml":
+            if "*.whl" in text:
+                # Its README has the user add the wheel.
+                path = shutil.copytree(path.parent, tmp_path / path.parent.name) / path.name
+                (path.parent / "hero_supervisor-0-py3-none-any.whl").touch()
             assert check(path).returncode == 0
 
 

@@ -133,6 +133,8 @@ def test_artifacts_outlast_a_crash_of_a_peer_whose_upload_hangs(sandbox, store, 
     with paused(owner.process) if "sqlite" in store else stall(store):
         finish([finished])
         wait_for("the result", lambda: spooled(peer, "*.result"), patience=2 * SPOOLING_TIME)
+        # The file is visible before its directory is synced. Only then does the result count as spooled.
+        time.sleep(1)
         cluster.kill(peer)
     wait_for("the owner to notice", lambda: members(owner)[peer.name] == "failed")
     # The owner would end the peer's leases within this time.
