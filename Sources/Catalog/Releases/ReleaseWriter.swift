@@ -52,8 +52,12 @@ package struct ReleaseWriter: Sendable {
     if let earlier = try plans.repeated(terms, by: author) { return (earlier, false) }
     let known = try await host.changeDeployment(of: runner) { _ in }
     if let id = known.next?.plan {
+      if let plan = directory.plan(id), plan.kind == .rollback, known.next?.stage != .halted,
+        number == nil || number == plan.part(of: runner)?.restores
+      {
+        return (plan, false)
+      }
       if number != nil { try plans.requireFree(known) }
-      if let plan = directory.plan(id), plan.kind == .rollback, known.next?.stage != .halted { return (plan, false) }
       return (try await undo(id, holding: known, by: author), true)
     }
     guard try await plans.areAvailable(), known.next == nil else {

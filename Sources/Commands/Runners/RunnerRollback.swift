@@ -38,7 +38,12 @@ struct RunnerRollback: AsyncParsableCommand {
     if let undo { params["undo"] = .int(Int64(undo)) }
     var (watch, result) = (DeploymentWatch(at: node), JSON.null)
     let deployment = try await watch.run(waits: !progress.noWait) {
-      try await node.call("runner.rollback", .object(params))
+      let begun = try await node.call("runner.rollback", .object(params))
+      // If another rollback comes first and ends, a repeated call must not go further back.
+      if begun["undoes"] == false, let target = begun["deployment"]?["runners"]?[0]?["restores"], !target.isNull {
+        params["to"] = target
+      }
+      return begun
     } accepted: {
       result = $0
     }

@@ -1,17 +1,15 @@
 """A runner's variables and code reach its jobs and services, on every node."""
 
 import contextlib
-import http.server
-import json
 import re
 import sqlite3
-import threading
 import time
 
 import pytest
 from code_project import IDLE, Project, trees
 from harness import SHORTEST_DELAYS, Cluster, error_code, problems, settled, sql, submit
-from live_nodes import KEY, STORES, Sandbox, job, wait_for
+from interception import intercepting, refusal
+from live_nodes import STORES, Sandbox, job, wait_for
 from service_probes import wait_for_state
 
 on_sqlite = pytest.mark.parametrize("cluster", ["sqlite"], indirect=True)
@@ -286,30 +284,18 @@ def test_apply_outlasts_an_owner_that_is_not_yet_known_to_have_failed(project):
     waits = {"prepare": "preparing", "before_update": "migrating"}
     code = {command: f"until [ -e {gates / step} ]; do sleep 0.1; done" for command, step in waits.items()}
 
-    class Proxy(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            call = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-            step = call["method"] == "deployment.get" and steps[-1]
-            if step and step not in refused:
-                refused.add(step)
-                (gates / step).touch()
-                error = {"code": -32005, "message": "Cannot reach n2"}
-                body = json.dumps({"jsonrpc": "2.0", "id": call["id"], "error": error}).encode()
-            else:
-                body = node.http("POST", "/", json.dumps(call), KEY)[1].encode()
-                steps.extend([json.loads(body)["result"]["step"]] if step else [])
-            self.send_response(200)
-            self.send_header("Content-Length", str(len(body)))
-            self.send_header("Connection", "close")
-            self.end_headers()
-            self.wfile.write(body)
+    def respond(call, forward):
+        step = call["method"] == "deployment.get" and steps[-1]
+        if step and step not in refused:
+            refused.add(step)
+            (gates / step).touch()
+            return refusal(call, -32005, "Cannot reach n2")
+        response = forward()
+        steps.extend([response["result"]["step"]] if step else [])
+        return response
 
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as server:
-        threading.Thread(target=server.serve_forever, args=[0.05]).start()
-        try:
-            project.define(code).apply(f"--endpoint=127.0.0.1:{server.server_port}")
-        finally:
-            server.shutdown()
+    with intercepting(node, respond) as proxy:
+        project.define(code).apply(f"--endpoint={proxy}")
     assert refused >= {"preparing", "migrating"} and project.run("cat version") == "1"
 
 

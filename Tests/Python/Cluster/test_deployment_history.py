@@ -9,6 +9,7 @@ import test_alerts
 from code_project import IDLE
 from deployed_app import app_of_test, names, shared_cluster
 from harness import error_code
+from interception import intercepting
 from live_nodes import KEY, wait_for
 
 inbox = test_alerts.inbox
@@ -135,8 +136,9 @@ def test_a_running_rollback_is_undone_only_by_its_number(app):
 
     with app.holding("serve", 2):
         begun = begin()
-        second = app.cluster.nodes[1].call("runner.rollback", name=app.name)
-        assert (second["deployment"]["id"], second["undoes"]) == (begun["id"], False)
+        for target in {}, {"to": 2}:
+            second = app.cluster.nodes[1].call("runner.rollback", name=app.name, **target)
+            assert (second["deployment"]["id"], second["undoes"]) == (begun["id"], False)
     assert app.wait_for_end(begun)["outcome"] == "succeeded"
     with app.holding("serve", 1):
         begin()
@@ -154,6 +156,27 @@ def test_a_repeated_rollback_goes_further_back(app):
         app.roll_back()
         app.check(version, copies=0)
     app.version(4, web=False).apply()
+    app.roll_back()
+    app.check(1, copies=0)
+
+
+def test_the_loser_of_two_simultaneous_rollbacks_goes_no_further_back(app):
+    for version in 1, 2, 3:
+        app.version(version, web=False).apply()
+    winners = []
+
+    def respond(call, forward):
+        response = forward()
+        if call["method"] == "runner.rollback" and not winners:
+            # The winner had the same plan, and has ended before the loser repeats its call.
+            winners.append(app.wait_for_end(response["result"]["deployment"]))
+            response["result"]["deployment"] |= {"step": "ended", "outcome": "withdrawn"}
+        return response
+
+    with intercepting(app.node, respond) as proxy:
+        app.roll_back(f"--endpoint={proxy}")
+    assert winners[0]["outcome"] == "succeeded"
+    app.check(2, copies=0)
     app.roll_back()
     app.check(1, copies=0)
 

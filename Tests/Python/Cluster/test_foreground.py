@@ -1,13 +1,12 @@
 """What job commands do by default: on Ctrl-C and a hang-up, with ignored input, and after a clean-up."""
 
 import contextlib
-import http.server
 import json
 import signal
 import subprocess
-import threading
 
 import pytest
+from interception import intercepting, refusal
 from live_nodes import BINARY, ENVIRONMENT, KEY, PATIENCE, Node, Sandbox, wait_for
 
 WAIT = "exec sleep 600"
@@ -80,26 +79,14 @@ def test_ctrl_c_spares_the_earlier_members_of_an_extended_array(node):
 @contextlib.contextmanager
 def without_lookups(node):
     """Yields the address of a proxy that fails the first lookup of jobs."""
-    failures = [{"code": -32603, "message": "internal error"}]
+    failures = [(-32603, "internal error")]
 
-    class Proxy(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            text = self.rfile.read(int(self.headers["Content-Length"])).decode()
-            call = json.loads(text)
-            if failures and isinstance(call, dict) and call["method"] in ("job.status", "jobs.query"):
-                body = json.dumps({"jsonrpc": "2.0", "id": call["id"], "error": failures.pop()})
-            else:
-                body = node.http("POST", "/", text)[1]
-            head = f"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {len(body.encode())}\r\n\r\n"
-            with contextlib.suppress(ConnectionError):
-                self.wfile.write(f"{head}{body}".encode())
+    def respond(call, forward):
+        is_lookup = isinstance(call, dict) and call["method"] in ("job.status", "jobs.query")
+        return refusal(call, *failures.pop()) if failures and is_lookup else forward()
 
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as server:
-        threading.Thread(target=server.serve_forever).start()
-        try:
-            yield f"127.0.0.1:{server.server_port}"
-        finally:
-            server.shutdown()
+    with intercepting(node, respond) as proxy:
+        yield proxy
     assert not failures
 
 
