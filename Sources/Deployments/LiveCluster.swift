@@ -71,6 +71,6 @@ struct LiveCluster: NodeComponent, PlanCluster {
     let found = names.compactMap { local.catalog.services[$0] }
     // Copies may wait for the database, which says nothing about their code.
     if await core.store.outage() != nil { return found.map { ServiceCondition($0.name, .changing) } }
-    return await services.statuses(of: found).map(ServiceCondition.init)
+    return await services.statuses(of: found, isDetailed: false).map(ServiceCondition.init)
   }
 }

@@ -7,14 +7,16 @@ package struct ServiceSurvey: NodeComponent {
 
   package init(_ core: NodeCore, _ router: Router) { (self.core, self.router) = (core, router) }
 
-  package func statuses(of services: [Service]) async -> [ServiceStatus] {
+  /// - Parameter isDetailed: whether it includes the copies' processes, their memory, and the nodes' warnings. Those cost
+  ///   further calls and a scan of each copy's processes, and no state depends on them.
+  package func statuses(of services: [Service], isDetailed: Bool) async -> [ServiceStatus] {
     if services.isEmpty { return [] }
     let names = services.map(\.name)
     let workers = services.filter(\.current.program.isWorker).map(\.name)
     let ownership = view.ownership
     let answers = await router.askAll(ownership.present, within: .seconds(2)) { peer in
-      let found = try await peer.call(Calls.serviceDetails, (of: names, measuresMemory: true))
-      if found.copies.isEmpty { return (found: found, hints: [ServiceHints](), warnings: [[String]]()) }
+      let found = try await peer.call(Calls.serviceDetails, (of: names, measuresMemory: isDetailed))
+      if !isDetailed || found.copies.isEmpty { return (found: found, hints: [ServiceHints](), warnings: [[String]]()) }
       return (
         found: found, hints: (try? await peer.call(Calls.serviceHints, names)) ?? [],
         warnings: workers.isEmpty ? [] : (try? await peer.call(Calls.workerWarnings, workers)) ?? []

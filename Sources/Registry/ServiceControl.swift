@@ -25,8 +25,9 @@ package actor ServiceControl: NodeActor {
     await serviceKeeper.start(factory, keeper: records)
   }
 
-  package func serviceStatuses(_ services: [Service]) async -> [ServiceStatus] {
-    await ServiceSurvey(core, router).statuses(of: services)
+  /// See `ServiceSurvey.statuses`.
+  package func serviceStatuses(_ services: [Service], isDetailed: Bool = true) async -> [ServiceStatus] {
+    await ServiceSurvey(core, router).statuses(of: services, isDetailed: isDetailed)
   }
 
   /// See `ServiceKeeper.displaced`.

@@ -164,7 +164,7 @@ package struct Deployment: Hashable, Sendable {
   package mutating func changeMigration(of plan: String, _ change: (inout Migration?) -> Void) {
     guard var lock = next, isHeld(by: plan), lock.stage == .active else { return }
     change(&lock.migration)
-    if let key = lock.undoneBy { lock.migration?.cancel(because: "\(key) has rolled the deployment back") }
+    if let key = lock.undoneBy { lock.migration?.cancel(because: PlanProgress.Failure.requested(by: key).reason) }
     next = lock
   }
 

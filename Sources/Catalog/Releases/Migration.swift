@@ -47,8 +47,10 @@ package struct Migration: Hashable, Sendable {
     (error, output) = (json?["error"]?.stringValue, json?["output"]?.stringValue ?? "")
   }
 
-  /// What the API shows.
-  package var members: JSONObject {
+  /// What the API shows. One that was cancelled has never run, and the plan's error has the reason.
+  package var shown: JSON { hasEnded && !hasStarted ? .null : .object(members) }
+
+  private var members: JSONObject {
     var object: JSONObject = [
       "node": .string(node.rawValue), "state": .string(state.rawValue), "output": .string(output),
     ]

@@ -13,7 +13,8 @@ extension SupervisorAPI {
     }
     let awaited = step == .restoring ? plan.begun : step == .pruning ? [] : plan.changes(of: step)
     let services = awaited.compactMap { $0.service.flatMap { registry.catalog.services[$0.name] } }
-    let statuses = await registry.services.serviceStatuses(services.filter { grant.allows($0.runner) })
+    let statuses = await registry.services.serviceStatuses(
+      services.filter { grant.allows($0.runner) }, isDetailed: false)
     return describe(plan, for: grant, nodes: nodes, services: statuses)
   }
 
@@ -50,7 +51,7 @@ extension SupervisorAPI {
       "restores": JSON(count: part.restores), "release": JSON(text: part.after.isEmpty ? nil : part.after.id),
       "previous_release": JSON(text: part.before.isEmpty ? nil : part.before.id),
       "nodes": .array(nodes.map { ["node": .string($0.node.rawValue), "state": .string($0.state.rawValue)] }),
-      "migration": migration.map { .object($0.members) } ?? .null,
+      "migration": migration?.shown ?? .null,
     ]
   }
 }

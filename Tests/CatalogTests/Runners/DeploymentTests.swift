@@ -32,6 +32,15 @@ struct DeploymentTests {
     #expect(deployment.release(for: Self.job("mine", caller: "before_update")) == Self.release(tree: 1))
   }
 
+  @Test func `a migration is not shown as failed if it was cancelled before its start`() {
+    var (cancelled, failed) = (Migration(on: NodeName(trusted: "n")), Migration(on: NodeName(trusted: "n")))
+    #expect(cancelled.shown["state"] == "waiting")
+    cancelled.cancel(because: "the node was lost")
+    failed.start(by: "task")
+    failed.end(error: "the node was lost")
+    #expect(cancelled.shown.isNull && failed.shown["state"] == "failed")
+  }
+
   @Test func `a new variable makes a new release of the same tree, which is migrated`() {
     let (old, new) = (Self.release(tree: 1), Self.release(tree: 1, variable: 1))
     #expect(old.id != new.id && old.code?.tree == new.code?.tree)
