@@ -7,6 +7,14 @@ import JobModel
 extension ApplyPlan {
   private var host: any CatalogHost { writers.releases.host }
 
+  private var removedRunners: [RunnerName] {
+    changes.filter { $0.value is RunnerDefinition && $0.after == nil }.flatMap { $0.value.runners }
+  }
+
+  private func record(of runner: RunnerName) -> Deployment {
+    releases.known[runner] ?? host.catalog.deployments[runner] ?? Deployment(of: runner)
+  }
+
   /// The batches that no plan holds or waits for: webhooks, and new runners with the defaults that they get.
   package var immediateBatches: [Batch] {
     let hasNewRunner = changes.contains { $0.value is RunnerDefinition && $0.before == nil }
@@ -73,18 +81,16 @@ extension ApplyPlan {
 
   /// A service's further runners only lend it their jobs.
   private func concernedRunners(of planned: [PlannedChange]) -> Set<RunnerName> {
-    let removed = changes.filter { $0.value is RunnerDefinition && $0.after == nil }.flatMap { $0.value.runners }
-    let ofServices = changes.compactMap { ($0.value as? Service)?.runner }
     let others = planned.filter { $0.noun != DefinitionKind.service.noun }.flatMap(\.runners)
     let known = Set(changes.compactMap { ($0.value as? RunnerDefinition)?.runner })
-    return releases.changed.union(ofServices + others).subtracting(removed)
+    return runnersWithHistory.union(others).subtracting(removedRunners)
       .filter { known.contains($0) || host.queue(of: $0) != nil }
   }
 
   private func haltedPlan(among runners: Set<RunnerName>) throws(JSONRPCError) -> DeploymentPlan? {
     var found: DeploymentPlan?
     for runner in runners.sorted() {
-      guard let known = releases.known[runner] ?? host.catalog.deployments[runner] else { continue }
+      let known = record(of: runner)
       // It can take over only one.
       let name = found == nil || known.next?.plan == found?.id ? request.owner.rawValue : nil
       found = try writers.plans.requireFree(known, inheritingFrom: name) ?? found
@@ -113,7 +119,7 @@ extension ApplyPlan {
   private func part(of runner: RunnerName, _ planned: [PlannedChange], after halted: DeploymentPlan?)
     -> DeploymentPlan.Part
   {
-    let known = releases.known[runner] ?? host.catalog.deployments[runner] ?? Deployment(of: runner)
+    let known = record(of: runner)
     let release = releases.wanted[runner] ?? known.current
     var part = DeploymentPlan.Part(
       runner: runner, number: known.nextNumber,
@@ -129,15 +135,14 @@ extension ApplyPlan {
 
   /// The runners whose histories get an entry if the changes are written immediately.
   private var runnersWithHistory: Set<RunnerName> {
-    let removed = changes.filter { $0.value is RunnerDefinition && $0.after == nil }.flatMap { $0.value.runners }
-    return releases.changed.union(changes.compactMap { ($0.value as? Service)?.runner }).subtracting(removed)
+    releases.changed.union(changes.compactMap { ($0.value as? Service)?.runner }).subtracting(removedRunners)
   }
 
   /// Throws unless the changes can be written immediately.
   /// - Parameter wantsPlan: whether the caller has asked for a plan, which the cluster cannot carry out at present.
   package func requireImmediate(wantsPlan: Bool) async throws {
     for runner in runnersWithHistory.sorted() {
-      let known = releases.known[runner] ?? host.catalog.deployments[runner] ?? Deployment(of: runner)
+      let known = record(of: runner)
       try writers.plans.requireFree(known)
       guard releases.changes(runner), known.needsPlan(for: releases.wanted[runner] ?? .empty) else { continue }
       if wantsPlan { try await writers.plans.requireAvailable() }
@@ -150,7 +155,7 @@ extension ApplyPlan {
   /// Call it once the changes are written.
   package func addToHistories(by author: PlanAuthor) async throws {
     let pairs = runnersWithHistory.map { runner -> (RunnerName, (before: Release, after: Release)) in
-      let before = (releases.known[runner] ?? host.catalog.deployments[runner])?.current ?? .empty
+      let before = record(of: runner).current
       return (runner, (before, releases.wanted[runner] ?? before))
     }
     if pairs.isEmpty { return }

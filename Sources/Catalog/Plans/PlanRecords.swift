@@ -103,7 +103,8 @@ package struct PlanRecords: Sendable {
   }
 
   /// Adds changes that are already in force to the histories of their runners. It does nothing while a member would
-  /// drop the history, and for changes that are too large for a record.
+  /// drop the history. Changes that are too large for a record get an entry without a plan, so that a rollback past them
+  /// is refused instead of leaving them in force.
   /// - Parameter releases: each runner's release before and after.
   func addFinished(
     _ changes: [PlannedChange], of releases: [RunnerName: (before: Release, after: Release)], name: String?,
