@@ -406,9 +406,11 @@ def test_apply_builds_a_damaged_tree_again(project, path):
     project.apply()
     assert project.run("cat prepared") == prepared
     (code / path).chmod(0)
-    assert project.node.cli("run", "--runner", project.name, "--timeout=5", "cat deep/er/file", check=False).returncode
+    # The node's own survey of its trees may repair their top two directories at any moment.
+    if path.startswith("deep"):
+        assert project.node.cli("run", "--runner", project.name, "cat deep/er/file", check=False).returncode
     project.apply()
-    assert project.run("cat deep/er/file") == "intact"
+    assert project.run("cat deep/er/file") == "intact" and project.run("cat prepared") != prepared
 
 
 @without_root

@@ -5,7 +5,6 @@ import shutil
 
 import pytest
 from code_project import Project, trees
-from harness import SHORTEST_DELAYS
 from live_nodes import BINARY, Node, wait_for
 from test_confinement import ABI, own, script
 from test_join import NOBODY
@@ -14,23 +13,17 @@ SHELL = {"command": ["/bin/sh", "-e", "{payload_file}"], "payload": "file"}
 pytestmark = pytest.mark.skipif(os.geteuid() != 0 or ABI < 3, reason="needs root and Landlock")
 
 
-def hurried(node):
-    """The node keeps a replaced tree for seconds instead of minutes."""
-    node.variables |= SHORTEST_DELAYS
-    return node.start()
-
-
 def start(sandbox, isolation):
     if isolation != "confined":
         executor = SHELL | ({"sandbox": True} if isolation == "sandbox" else {"user": "nobody"})
-        return hurried(Node(sandbox, BINARY, "n1", {"executors": {"shell": executor}}))
+        return Node(sandbox, BINARY, "n1", {"executors": {"shell": executor}}).start()
     for name in ("hero-supervisor", "hero-launcher"):
         shutil.copy(BINARY.parent / name, sandbox.path)
     become = f"setpriv --reuid {NOBODY} --regid {NOBODY} --clear-groups {sandbox.path}/hero-supervisor"
     node = Node(sandbox, script(sandbox.path / "program", become), "n1", {"jobs": {"confine": True}})
     node.data.mkdir(0o700)
     own(node.data), own(node.config)
-    hurried(node).binary = BINARY
+    node.start().binary = BINARY
     return node
 
 
