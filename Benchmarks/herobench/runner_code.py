@@ -191,9 +191,9 @@ def small_changes(shop: Shop, results: Results, total: int, first_upload: int) -
     def trees() -> list[int]:
         return [sum(path.is_dir() for path in (host.root / DATA[1:] / "code").iterdir()) for host in shop.hosts]
 
-    # A replaced release stays for two minutes, in case a step is still being submitted with it.
+    # Deletion follows in the background.
     with contextlib.suppress(AssertionError):
-        wait_for("old trees to be deleted", lambda: max(trees()) <= 3, 150)
+        wait_for("old trees to be deleted", lambda: max(trees()) <= 3, 10)
     results.add("trees on a node's disk", max(trees()), 3, f"{trees()} after {shop.version + 1} deployments")
 
 

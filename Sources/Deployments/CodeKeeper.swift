@@ -84,7 +84,7 @@ package actor CodeKeeper: NodeActor {
     let ofServices = local.catalog.services.all.flatMap {
       [$0.current.program.release, $0.previous?.program.release]
     }
-    let kept = (local.catalog.deployments.all.flatMap(\.releases) + ofServices).compactMap { $0?.code?.tree }
+    let kept = (local.catalog.deployments.all.flatMap(\.releasesWithTrees) + ofServices).compactMap { $0?.code?.tree }
     return kept + kept.compactMap(trees.layer(of:))
   }
 

@@ -5,23 +5,32 @@ struct KeptReleases: NodeComponent {
   let core: NodeCore
   let lists: JobLists
 
-  /// It also gives a node that has not heard of a deployment yet the time to finish its submissions.
+  /// An idle release stays this long, so a node that has not heard of a deployment yet can finish its submissions.
   private static let interval = Duration.seconds(TestDelays.capped(60))
 
-  /// Runs until it is cancelled.
+  /// Reviews a release as soon as it is kept, and then after each interval. It runs until it is cancelled.
   func run(recordingTo releases: ReleaseControl) async {
-    var seen: [RunnerName: Set<String>] = [:]
-    while (try? await core.loop.sleep(for: Self.interval)) != nil {
-      let own = local.catalog.deployments.all.filter {
-        !$0.kept.isEmpty && view.claim(of: $0.runner)?.ownerName == node
+    let (changes, directory) = (ChangeSignal(on: core.loop), local.catalog.deployments)
+    directory.observe { [loop = core.loop] in loop.execute { changes.signal() } }
+    var times: [RunnerName: [String: ContinuousClock.Instant]] = [:]
+    while !Task.isCancelled {
+      let (seen, former) = (changes.count, exchange(&times, with: [:]))
+      for known in directory.all where !known.kept.isEmpty && view.claim(of: known.runner)?.ownerName == node {
+        let (runner, now) = (known.runner, ContinuousClock.now)
+        var due: Set<String> = []
+        for id in known.kept.map(\.id) {
+          // A former owner may just have found it idle.
+          let time = former[runner]?[id] ?? (known.idle.contains(id) ? now + Self.interval : now)
+          if time <= now { due.insert(id) }
+          times[runner, default: [:]][id] = time <= now ? now + Self.interval : time
+        }
+        // After a failure, the next review tries again.
+        guard !due.isEmpty, let unused = try? await unused(due, by: runner) else { continue }
+        _ = try? await releases.change(of: runner) { [due] in $0.review(kept: due, unused: unused) }
       }
-      let earlier = exchange(&seen, with: Dictionary(own.map { ($0.runner, Set($0.kept.map(\.id))) }) { $1 })
-      for (runner, ids) in seen {
-        // After a failure, the next round tries again.
-        guard let unused = try? await unused(ids.intersection(earlier[runner] ?? []), by: runner), !unused.isEmpty
-        else { continue }
-        _ = try? await releases.change(of: runner) { $0.drop(kept: unused) }
-      }
+      await changes.wait(after: seen, atMost: Self.interval)
+      // Records may change in thousands.
+      try? await core.loop.sleep(for: .milliseconds(200))
     }
   }
 

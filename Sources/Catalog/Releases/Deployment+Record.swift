@@ -19,6 +19,7 @@ extension Deployment {
     next = Lock(json["next"], of: runner)
     let (releases, entries) = (json["kept"]?.arrayValue ?? [], json["history"]?.arrayValue ?? [])
     (kept, history) = (releases.compactMap { Release(stored: $0, of: runner) }, entries.compactMap(Entry.init))
+    idle = Set(json["idle"]?.arrayValue?.compactMap(\.stringValue) ?? [])
     guard previous != nil || json["previous"] == nil, next != nil || json["next"] == nil,
       kept.count == releases.count, history.count == entries.count
     else { return nil }
@@ -30,6 +31,7 @@ extension Deployment {
     if let changedAt { object["changed_at"] = .int(changedAt.milliseconds) }
     if let next { object["next"] = next.stored }
     if !kept.isEmpty { object["kept"] = .array(kept.map { .object($0.storedMembers) }) }
+    if !idle.isEmpty { object["idle"] = .array(idle.sorted().map { .string($0) }) }
     if !history.isEmpty { object["history"] = .array(history.map(\.stored)) }
     return JSON.object(object).serialized()
   }

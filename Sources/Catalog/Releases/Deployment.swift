@@ -54,6 +54,8 @@ package struct Deployment: Hashable, Sendable {
   package internal(set) var next: Lock?
   /// The releases before `previous`, until the owner finds that no unfinished step names them.
   package internal(set) var kept: [Release] = []
+  /// The ids of those that no step named at the last review. They need no tree, and stay for a late submission.
+  package internal(set) var idle: Set<String> = []
   /// The oldest first.
   package internal(set) var history: [Entry] = []
   /// When `current` got its id.
@@ -62,6 +64,7 @@ package struct Deployment: Hashable, Sendable {
   package init(of runner: RunnerName) { self.runner = runner }
 
   package var releases: [Release] { [current, previous, next?.release].compactMap(\.self) + kept }
+  package var releasesWithTrees: [Release] { releases.filter { !idle.contains($0.id) || $0.id == next?.release.id } }
   /// Whether jobs get a release, or are about to.
   package var isInUse: Bool { !current.isEmpty || next?.release.isEmpty == false }
   package var latestSuccess: Entry? { history.last(where: \.isSuccess) }
@@ -109,6 +112,7 @@ package struct Deployment: Hashable, Sendable {
     }
     if previous?.id == release.id { previous = nil }
     kept.removeAll { $0.id == release.id || $0.id == previous?.id }
+    idle.formIntersection(kept.map(\.id))
     current = release
     if next?.plan == nil { next = nil }
   }
@@ -130,8 +134,12 @@ package struct Deployment: Hashable, Sendable {
     finish(plan, isSuccess: true)
   }
 
-  /// Drops those of these releases that are only kept for steps.
-  package mutating func drop(kept ids: Set<String>) { kept.removeAll { ids.contains($0.id) } }
+  /// Records which of some kept releases no unfinished step names. It drops those that were idle already.
+  package mutating func review(kept ids: Set<String>, unused: Set<String>) {
+    let dropped = unused.intersection(idle)
+    kept.removeAll { dropped.contains($0.id) }
+    idle = idle.subtracting(ids).union(unused).intersection(kept.map(\.id))
+  }
 
   // MARK: The lock
 

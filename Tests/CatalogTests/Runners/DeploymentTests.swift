@@ -53,8 +53,23 @@ struct DeploymentTests {
     let step = Self.job().with(release: Self.release(tree: 1).id)
     #expect(deployment.release(for: step) == Self.release(tree: 1) && step == Self.job())
     #expect(deployment.release(for: Self.job()) == Self.release(tree: 4))
-    deployment.drop(kept: [Self.release(tree: 1).id])
-    #expect(deployment.release(for: step) == nil)
+    let ids: Set = [Self.release(tree: 1).id]
+    // A step that arrives after the first review saves the release and its tree.
+    for (unused, hasTree) in [(ids, false), ([], true), (ids, false)] {
+      deployment.review(kept: ids, unused: unused)
+      #expect(deployment.releasesWithTrees.contains(Self.release(tree: 1)) == hasTree)
+      #expect(deployment.release(for: step) == Self.release(tree: 1))
+      #expect(Deployment(of: Self.runner, body: deployment.body) == deployment)
+    }
+    deployment.review(kept: ids, unused: ids)
+    #expect(deployment.release(for: step) == nil && deployment.idle.isEmpty)
+  }
+
+  @Test func `an idle release that returns is reviewed anew`() {
+    var deployment = Self.deployment(of: 1, 2, 3)
+    deployment.review(kept: [Self.release(tree: 1).id], unused: [Self.release(tree: 1).id])
+    for tree in [1, 4, 5] { deployment.set(Self.release(tree: tree), at: Self.now) }
+    #expect(deployment.releasesWithTrees.contains(Self.release(tree: 1)))
   }
 
   @Test func `failures do not push the successful entries out of the history`() {

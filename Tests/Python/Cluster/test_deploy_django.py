@@ -10,7 +10,7 @@ import shutil
 
 import pytest
 from django_shop import SECRET, Shop, replace
-from harness import SHORT_DELAYS, settled, wait_for_postgres
+from harness import settled, wait_for_postgres
 from live_nodes import STORES, Sandbox, wait_for
 
 only_sqlite = pytest.mark.parametrize("shared", ["sqlite"], indirect=True)
@@ -175,13 +175,11 @@ def test_an_empty_machine_only_joins(shop):
     assert newcomer.name not in shop.starts("migrate", shop.version)
 
 
-def test_a_node_that_was_down_catches_up_before_it_serves(shop, monkeypatch):
+def test_a_node_that_was_down_catches_up_before_it_serves(shop):
     first, absent, _ = with_three_nodes(shop)
     old, new = shop.version, shop.write()
     settled(first, "runner.move", name="shop", node=first.name)
     absent.stop()
-    # It will be the owner, which otherwise keeps earlier releases for up to two minutes.
-    monkeypatch.setattr(absent, "variables", absent.variables | SHORT_DELAYS)
     with shop.customers(old, new):
         with shop.holding("prepare", new):
             apply = shop.begin(new)

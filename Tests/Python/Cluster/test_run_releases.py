@@ -43,6 +43,12 @@ def app(cluster, request):
         yield app
 
 
+def versions_on(node):
+    # A tree may be deleted meanwhile.
+    with contextlib.suppress(FileNotFoundError):
+        return {path.read_text() for path in node.data.glob("code/*/code/version")}
+
+
 class Run:
     """One run of these steps, from a pipeline file or a template. Its id is the runner's name."""
 
@@ -85,9 +91,10 @@ def test_a_run_that_spans_deployments_keeps_its_release(app, cluster, kind):
         run.start()
         wait_for("the first step", lambda: app.starts("write", 1))
         # After two more, the release is not even the previous one.
-        run.deploy(2, UNIT="euros")
-        run.deploy(3, UNIT="euros")
-        assert app.run("cat version") == "3"
+        for version in 2, 3, 4:
+            run.deploy(version, UNIT="euros")
+        assert app.run("cat version") == "4"
+        wait_for("only the unused tree to go", lambda: versions_on(cluster.nodes[1]) == {"1", "3", "4"}, patience=30)
         forget_trees(cluster.nodes[1])
     assert (run.result("write"), run.result("read")) == ({"success": "1"}, {"success": f"1 cents {release}\n"})
     assert (run.step("read")["release"], run.step("read")["attempt"]) == (release, 1)
