@@ -3,6 +3,7 @@
 import base64
 import json
 import subprocess
+import time
 
 import pytest
 import test_alerts
@@ -236,6 +237,8 @@ def test_webhooks_report_deployments(app, inbox):
     assert failed["type"] == "deployment.failed" and "web" in failed["data"]["reason"]
     assert failed["data"]["reason"] == app.latest()["error"].splitlines()[0]
 
+    # A node that learns of a webhook and of an end in the same round of a second reports that end.
+    time.sleep(3)
     app.node.call("webhook.create", **inbox.hook("late", runner=app.name, events=events))
     app.version(3).apply()
     wait_for("the next message", lambda: 3 in [message["data"]["number"] for message in received("late")])
