@@ -178,7 +178,8 @@ class Shop:
         return set(requests.versions.copy() - responses), set(map(tuple, tasks.results[completed:]))
 
     def kill_copies(self) -> None:
-        for copy in [copy for name in self._versions for copy in self.hosts[0].service(name)["copies"]]:
+        # 0.6.0 lacks the default flag.
+        for copy in [copy for name in self._versions for copy in self.hosts[0].service(name, flags="")["copies"]]:
             if copy["pid"]:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(copy["pid"], signal.SIGKILL)

@@ -117,8 +117,8 @@ class Host:
         self.node.kill()
         self.node.wait()
 
-    def service(self, name):
-        return json.loads(self.run(f"hero-supervisor service show {name} --json; sleep 0.2"))
+    def service(self, name, flags="--allow-partial"):
+        return json.loads(self.run(f"hero-supervisor service show {name} --json {flags}; sleep 0.2"))
 
     def healthy_nodes(self, name):
         """Returns the node of each healthy copy."""

@@ -52,7 +52,7 @@ def in_directory(definition, _=None):
     """Returns a recipe's file without its code, for the application that `install_shop` has put on each host."""
     file = yaml.safe_load(definition)
     for runner in file["runners"].values():
-        del runner["code"]
+        runner.pop("code", None)
     for service in file["services"].values():
         service.setdefault("directory", "/srv/shop")
         if service.get("nodes") != "all" and "node" not in service:
