@@ -134,7 +134,7 @@ class Shop:
             name: service | {"directory": f"/srv/shop-{versions[name]}"}
             for name, service in self._file["services"].items()
         }
-        return json.dumps(self._file | {"services": services})
+        return json.dumps(self._file | {"name": "shop", "services": services})
 
     def deploy(self, release: Release, requests: Requests, tasks: Tasks) -> tuple[bool, bool]:
         """Returns whether the exit status is wrong, and whether anything but the right version serves afterwards."""
