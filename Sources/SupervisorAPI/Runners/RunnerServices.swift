@@ -99,7 +99,7 @@ extension SupervisorAPI {
   func addingServices(of name: RunnerName, to status: JSON, _ call: APICall) async -> JSON {
     let services = ownedServices(name)
     guard !services.isEmpty, var object = status.objectValue else { return status }
-    let summaries = await registry.services.serviceStatuses(services).map { status -> JSON in
+    let summaries = await registry.services.serviceStatuses(services, isDetailed: false).map { status -> JSON in
       let summary: JSON = [
         "name": .string(status.service.name.rawValue), "state": .string(status.state.rawValue),
         "ready": .int(Int64(status.ready)), "desired": .int(Int64(status.desired)),
