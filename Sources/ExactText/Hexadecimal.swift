@@ -1,8 +1,15 @@
-extension Sequence<UInt8> {
+extension Collection<UInt8> {
   /// The bytes as lowercase hexadecimal text, two digits each (RFC 4648, section 8).
-  public var hexadecimal: String {
-    let digits = Array("0123456789abcdef".utf8)
-    return String(decoding: flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }, as: UTF8.self)
+  @inlinable public var hexadecimal: String {
+    String(unsafeUninitializedCapacity: 2 * count) { text in
+      var length = 0
+      for byte in self {
+        let (high, low) = (byte >> 4, byte & 15)
+        (text[length], text[length + 1]) = (high + (high < 10 ? 0x30 : 0x57), low + (low < 10 ? 0x30 : 0x57))
+        length += 2
+      }
+      return length
+    }
   }
 }
 

@@ -179,8 +179,7 @@ package final class FileWriter: @unchecked Sendable {
     var mode: mode_t = entry.kind == .executable ? 0o777 : 0o666
     // Overwriting a private file must not expose it.
     if overwrites, let former = Self.regularFile(for: entry, in: parent) { mode &= former.status.st_mode | S_IRWXU }
-    if entry.chunks.count > 1,
-      let file = try? OpenFile(".", in: parent, flags: O_WRONLY | OpenFile.unnamed, mode: mode, label: entry.path),
+    if let file = try? OpenFile(".", in: parent, flags: O_WRONLY | OpenFile.unnamed, mode: mode, label: entry.path),
       access(file.handle, F_OK) == 0
     {
       partial = (file, parent, name, false)
@@ -197,18 +196,21 @@ package final class FileWriter: @unchecked Sendable {
     let (file, parent, temporary, isLinked) = partial!
     try file.append(data[...])
     guard offset + data.count == entry.size else { return }
-    guard isLinked || linkat(AT_FDCWD, file.handle, parent.descriptor, temporary, AT_SYMLINK_FOLLOW) == 0 else {
-      throw .system("create", entry.path)
-    }
     if let time = times[ExactText(entry.path)] { try file.setModificationTime(nanoseconds: time) }
-    try assignOwner(file)
     let (name, directory) = (RelativePath.components(entry.path).last!, parent.descriptor)
+    func link(as name: String) -> Bool { linkat(AT_FDCWD, file.handle, directory, name, AT_SYMLINK_FOLLOW) == 0 }
     // A link never replaces a file, but not every file system has links.
-    if !overwrites, linkat(directory, temporary, directory, name, 0) == 0 {
-      unlinkat(directory, temporary, 0)
+    if !isLinked, link(as: name) {
+      try assignOwner(file)
     } else {
-      try checkWay(of: entry)
-      guard renameat(directory, temporary, directory, name) == 0 else { throw .system("create", entry.path) }
+      guard isLinked || link(as: temporary) else { throw .system("create", entry.path) }
+      try assignOwner(file)
+      if !overwrites, linkat(directory, temporary, directory, name, 0) == 0 {
+        unlinkat(directory, temporary, 0)
+      } else {
+        try checkWay(of: entry)
+        guard renameat(directory, temporary, directory, name) == 0 else { throw .system("create", entry.path) }
+      }
     }
     partial = nil
   }

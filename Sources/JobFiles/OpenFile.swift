@@ -86,17 +86,21 @@ package final class OpenFile: Sendable {
 
   /// Where the file is now, with all links resolved.
   package func location() throws(FileError) -> String {
-    var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
-    let count = readlink(handle, &buffer, buffer.count)
-    guard count > 0 else { throw .system("resolve", label) }
-    return String(decoding: buffer[..<count].map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+    guard let bytes = Self.linkBytes(handle, in: nil) else { throw .system("resolve", label) }
+    return String(decoding: bytes, as: UTF8.self)
   }
 
   /// The text of the symbolic link at `path`, if there is one and it is UTF-8.
   static func linkText(_ path: String, in directory: OpenFile? = nil) -> String? {
-    var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
-    let count = readlinkat(directory?.descriptor ?? AT_FDCWD, path, &buffer, buffer.count)
-    return count > 0 ? String(validating: buffer[..<count].map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self) : nil
+    linkBytes(path, in: directory).flatMap { String(validating: $0, as: UTF8.self) }
+  }
+
+  private static func linkBytes(_ path: String, in directory: OpenFile?) -> [UInt8]? {
+    let bytes = [UInt8](unsafeUninitializedCapacity: Int(PATH_MAX)) { buffer, count in
+      let start = UnsafeMutableRawPointer(buffer.baseAddress!)
+      count = max(0, readlinkat(directory?.descriptor ?? AT_FDCWD, path, start, Int(PATH_MAX)))
+    }
+    return bytes.isEmpty ? nil : bytes
   }
 
   /// Does nothing on a file system that lets no user set times, as some network shares do.

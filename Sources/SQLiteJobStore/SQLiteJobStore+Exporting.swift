@@ -39,27 +39,35 @@ extension SQLiteJobStore {
     return try await connections.reading { database in
       // Select the places first, so that SQLite never sorts payloads.
       let places = try database.fetch(sql, arguments) { (key: $0.int(0)!, seq: $0.int(1)!) }
-      let select = try database.statement("SELECT \(JobRow.columns), history FROM jobs WHERE seq = ?")
+      let select = try database.statement(
+        """
+        SELECT \(JobRow.columns), history,
+          EXISTS (SELECT 1 FROM pieces WHERE job = ?1) OR EXISTS (SELECT 1 FROM outputs WHERE seq = ?1)
+        FROM jobs WHERE seq = ?1
+        """)
       var jobs: [WholeJob] = []
       var last = position.place
       var bytes = 0
       for place in places.prefix(limit) where bytes <= maximumBytes {
         try select.run([.integer(place.seq)]) { row in
           let record = try JobRow.record(row)
-          if record.attempt > 0, try PieceRows(of: record.job.id).needPages(in: database) {
+          let history = row.text(JobColumns.count) ?? ""
+          if row.int(JobColumns.count + 1) == 0 {
+            let output = record.status.isFinal ? JobOutput(impliedBy: record.result) : nil
+            jobs.append(WholeJob(record: record, output: output, history: history))
+          } else if record.attempt > 0, try PieceRows(of: record.job.id).needPages(in: database) {
             let output = try JobRow.wholeOutput(of: record, attempt: record.attempt, in: database)
-            jobs.append(WholeJob(paging: record, output: output, history: row.text(JobColumns.count) ?? ""))
-            bytes += jobs.last!.approximateBytes + OutputPiece.inlineBytes
-            return
+            jobs.append(WholeJob(paging: record, output: output, history: history))
+            bytes += OutputPiece.inlineBytes
+          } else {
+            let output =
+              try record.status.isFinal ? JobRow.output(of: record, attempt: record.attempt, in: database) : nil
+            let pieces = try Self.pieces(
+              in: "pieces WHERE job = ? AND attempt IS NOT ?",
+              [.integer(place.seq), .integer(output == nil ? nil : Int64(record.attempt))], database)
+            jobs.append(WholeJob(record: record, output: output, history: history, pieces: pieces))
           }
-          let output =
-            try record.status.isFinal ? JobRow.output(of: record, attempt: record.attempt, in: database) : nil
-          let pieces = try Self.pieces(
-            in: "pieces WHERE job = ? AND attempt IS NOT ?",
-            [.integer(place.seq), .integer(output == nil ? nil : Int64(record.attempt))], database)
-          let job = WholeJob(record: record, output: output, history: row.text(JobColumns.count) ?? "", pieces: pieces)
-          jobs.append(job)
-          bytes += job.approximateBytes
+          bytes += jobs.last!.approximateBytes
         }
         last = [place.key, place.seq]
       }
