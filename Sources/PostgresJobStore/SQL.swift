@@ -26,7 +26,9 @@ enum SQL {
 
   /// Returns SQL that replaces `timeMark` in event lines with `time`, in milliseconds since 1970.
   static func dated(_ lines: String, _ time: String) -> String {
-    "replace(\(lines), E'\\x01', CAST(CAST(extract(epoch FROM \(time)) * 1000 AS BIGINT) AS TEXT))"
+    let text = "CAST(CAST(extract(epoch FROM \(time)) * 1000 AS BIGINT) AS TEXT)"
+    // A subquery that does not refer to the row is evaluated once for the statement.
+    return "replace(\(lines), E'\\x01', \(time == now ? "(SELECT \(text))" : text))"
   }
 
   /// Returns an INSERT that adds one row to `hero_log` for each row of `changed`.
@@ -38,13 +40,14 @@ enum SQL {
     """
     INSERT INTO hero_log (node, seq, at, job, runner, caller_id, events, trace)
     SELECT \(node), nextval('hero_log_order'), at, id, runner, caller_id, events,
-      substring(options FROM 'trace=([-0-9a-f]+)') FROM changed
+      CASE WHEN options LIKE '%trace=%' THEN substring(options FROM 'trace=([-0-9a-f]+)') END FROM changed
     """
   }
 
   /// SQL for a job's existing history, which if too long loses its oldest times of output, or else its oldest lines.
   static let historySoFar = """
-    CASE WHEN length(j.history) > \(JobColumns.maximumHistory) AND position(E'\\ntimes\\t' IN j.history) > 0
+    CASE WHEN octet_length(j.history) <= \(JobColumns.maximumHistory) THEN j.history
+    WHEN length(j.history) > \(JobColumns.maximumHistory) AND position(E'\\ntimes\\t' IN j.history) > 0
     THEN regexp_replace(j.history, E'\\ntimes\\t[^\\n]*', '')
     WHEN length(j.history) > \(JobColumns.maximumHistory)
     THEN substr(j.history, \(JobColumns.historyTrim)
