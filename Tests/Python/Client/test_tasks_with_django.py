@@ -7,6 +7,7 @@ import decimal
 import importlib
 import json
 import pickle
+import random
 import sys
 from unittest import mock
 
@@ -113,6 +114,48 @@ class BackendCases:
             result = self.double.enqueue(4)
             self.assertRaises(self.missing, result.refresh)
         self.assertEqual(finished(result).return_value, 8)
+
+    def test_the_calls_of_a_transaction_are_submitted_as_lists_and_share_its_rollbacks(self):
+        client, seen = self.double.get_backend().app.client, []
+        for seed in range(20):
+            choice, dropped = random.Random(seed), []
+
+            def block(depth, choice=choice, dropped=dropped):
+                results = []
+                for _ in range(choice.randrange(5)):
+                    if depth < 3 and choice.random() < 0.5:
+                        with transaction.atomic():
+                            inner, rolls_back = block(depth + 1), choice.random() < 0.3
+                            transaction.set_rollback(rolls_back)
+                        (dropped if rolls_back else results).extend(inner)
+                    else:
+                        results.append(self.double.enqueue(1).id)
+                return results
+
+            with mock.patch.object(client, "submit_many", wraps=client.submit_many) as calls, transaction.atomic():
+                kept = block(0)
+            self.assertEqual([job.id for call in calls.call_args_list for job in call.args[0]], kept, seed)
+            seen += dropped
+        self.assertGreater(len(seen), 10)
+
+    def test_many_enqueues_take_one_call_up_to_the_next_callback(self):
+        client, seen = self.double.get_backend().app.client, []
+        with mock.patch.object(client, "submit_many", wraps=client.submit_many) as calls, transaction.atomic():
+            for number in range(30):
+                with transaction.atomic():
+                    self.double.enqueue(number)
+            before = self.double.enqueue(30)
+            transaction.on_commit(lambda: seen.append((bool(before.enqueued_at), bool(after.enqueued_at))))
+            after = self.double.enqueue(31)
+        self.assertEqual([len(call.args[0]) for call in calls.call_args_list], [31, 1])
+        self.assertEqual((seen, finished(after).return_value), ([(True, False)], 62))
+
+    def test_a_refusal_does_not_affect_the_rest_of_its_list(self):
+        missing = self.double.get_backend().app.adopt(self.double).options(runner="no-such-runner")
+        with self.assertLogs("hero_supervisor", "ERROR") as logs, transaction.atomic():
+            first, refused, last = self.double.enqueue(1), missing.submit_on_commit(2), self.double.enqueue(3)
+        self.assertEqual([record.job_id for record in logs.records], [refused.id])
+        self.assertEqual([finished(result).return_value for result in (first, last)], [2, 6])
 
     def test_no_task_fails_after_a_restart_of_the_database(self):
         def sessions():

@@ -8,9 +8,11 @@ import functools
 import logging
 import sys
 import threading
-from typing import Any, Callable
+from typing import Any, Callable, Generic, Optional, TypeVar
 
 from .task_context import Resolver
+
+T = TypeVar("T")
 
 #: What libpq reports for a transaction that is open and has not failed.
 _IN_TRANSACTION = 2
@@ -112,8 +114,37 @@ def _close_broken() -> None:
                 connection.close()
 
 
-def defer(action: Callable[[], None]) -> bool:
+class _Deferred(Generic[T]):
+    """A callback for the items of consecutive calls of `defer`, if any rollback drops all of them or none."""
+
+    def __init__(self, action: Callable[[list[T]], None], savepoints: set[str], previous: Optional[_Deferred[T]]):
+        self.action, self.savepoints, self.previous = action, savepoints, previous
+        self.items: list[T] = []
+
+    def __call__(self) -> None:
+        if self.items:
+            self.action(self.items)
+
+    @classmethod
+    def add(cls, connection: Any, action: Callable[[list[T]], None], item: T) -> None:
+        active = set(connection.savepoint_ids) - {None}
+        last = connection.run_on_commit[-1][1] if connection.run_on_commit else None
+        if not isinstance(last, cls) or last.action != action:
+            last = None
+        # Savepoints that have been released no longer tell two callbacks apart.
+        while last and (previous := last.previous) and last.savepoints & active == previous.savepoints & active:
+            previous.items += last.items
+            last.items, last = [], previous
+        if not last or not active <= last.savepoints:
+            last = cls(action, active, last)
+            connection.on_commit(last)
+        last.items.append(item)
+
+
+def defer(action: Callable[[list[T]], None], item: T) -> bool:
     """Calls `action` once the open transactions of all databases have committed. Returns `False` if there are none.
+
+    It may get the items of several calls at once. Their order among the transaction's other callbacks is kept.
 
     :raise TransactionManagementError: inside an `atomic` block whose commit Django would not report.
     """
@@ -137,10 +168,15 @@ def defer(action: Callable[[], None]) -> bool:
     def committed(alias: str) -> None:
         pending.discard(alias)
         if not pending:
-            action()
+            action([item])
 
     for alias in list(pending):
-        connections[alias].on_commit(functools.partial(committed, alias))
+        connection = connections[alias]
+        # A test may run only some of the callbacks, with `captureOnCommitCallbacks`.
+        if len(pending) == 1 and not getattr(connection.atomic_blocks[0], "_from_testcase", False):
+            _Deferred.add(connection, action, item)
+        else:
+            connection.on_commit(functools.partial(committed, alias))
     return bool(pending)
 
 

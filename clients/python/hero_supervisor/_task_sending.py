@@ -40,7 +40,7 @@ def send(client: Client, units: Sequence[Unit], may_reuse_ids: bool, offsets: Ma
             _task_reused_ids.clear_before_submission(client, [unit[0].id for unit in batch if len(unit) > 1])
         _send(client, batch, offsets)
 
-    for batch in _batches(units):
+    for batch in batches(units):
         try:
             patiently(client, functools.partial(send_batch, batch))
         except InvalidParams as error:
@@ -49,7 +49,7 @@ def send(client: Client, units: Sequence[Unit], may_reuse_ids: bool, offsets: Ma
             raise rpc_error(error.code, f"{error.message}; {_CHORD_ADVICE}", error.data) from None
 
 
-def _batches(units: Sequence[Unit]) -> Iterator[Sequence[Unit]]:
+def batches(units: Sequence[Unit]) -> Iterator[Sequence[Unit]]:
     start = count = size = 0
     for end, unit in enumerate(units, 1):
         count, size = count + len(unit), size + len(unit[0].payload)

@@ -7,13 +7,21 @@ import contextlib
 import functools
 import importlib
 import inspect
-import logging
 import sys
 import uuid
 from collections.abc import Coroutine, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Callable, Generic, Optional, Protocol, TypeVar, Union, overload
 
-from . import _django_db, _other_names, _task_failures, _task_json, _task_repeats, _task_schedules, _task_sending
+from . import (
+    _django_db,
+    _other_names,
+    _task_commits,
+    _task_failures,
+    _task_json,
+    _task_repeats,
+    _task_schedules,
+    _task_sending,
+)
 from ._signatures import signature
 from ._sync.client import Client
 from ._task_hints import Hints
@@ -52,20 +60,34 @@ TaskHook = TypeVar("TaskHook", bound=Callable[[TaskContext], Any])
 
 class _Decorator(Protocol):
     @overload
-    def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R, Coroutine[Any, Any, R]]: ...
+    def __call__(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R, Coroutine[Any, Any, R]]:
+        ...
+
     @overload
-    def __call__(self, function: Callable[P, R], /) -> Task[P, R, R]: ...
+    def __call__(self, function: Callable[P, R], /) -> Task[P, R, R]:
+        ...
 
 
 class _Destination(Protocol):
     """Where calls go: to a cluster, or to a test's queue."""
 
-    def _submit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None: ...
-    async def _asubmit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None: ...
-    def _handle(self, job_id: str) -> TaskResult[Any]: ...
-    def _group(self, context_id: str, calls: list[TaskResult[Any]]) -> TaskGroup[Any]: ...
-    def _set_schedule(self, definition: Mapping[str, Any]) -> None: ...
-    def _delete_schedule(self, name: str) -> bool: ...
+    def _submit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None:
+        ...
+
+    async def _asubmit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None:
+        ...
+
+    def _handle(self, job_id: str) -> TaskResult[Any]:
+        ...
+
+    def _group(self, context_id: str, calls: list[TaskResult[Any]]) -> TaskGroup[Any]:
+        ...
+
+    def _set_schedule(self, definition: Mapping[str, Any]) -> None:
+        ...
+
+    def _delete_schedule(self, name: str) -> bool:
+        ...
 
 
 #: The active test modes, innermost last, each with the apps that it is limited to.
@@ -120,13 +142,18 @@ class App:
         return Client(**self.client_options)
 
     @overload
-    def task(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R, Coroutine[Any, Any, R]]: ...
+    def task(self, function: Callable[P, Coroutine[Any, Any, R]], /) -> Task[P, R, Coroutine[Any, Any, R]]:
+        ...
+
     @overload
-    def task(self, function: Callable[P, R], /) -> Task[P, R, R]: ...
+    def task(self, function: Callable[P, R], /) -> Task[P, R, R]:
+        ...
+
     @overload
     def task(
         self, /, *, name: Optional[str] = None, pydantic: Optional[bool] = None, **options: Unpack[DefinitionOptions]
-    ) -> _Decorator: ...
+    ) -> _Decorator:
+        ...
 
     def task(
         self, function: Any = None, /, *, name: Optional[str] = None, pydantic: Optional[bool] = None, **options: Any
@@ -327,27 +354,25 @@ class Task(Generic[P, R, D]):
 
     def _submit_on_commit(self, job: Job, done: Callable[[], None], refused: Callable[[Exception], None]) -> None:
         destination = self.app._destination()
-        _task_failures.split(self, job)  # Checks the handler's name while the transaction can still be rolled back.
+        # It also checks the handler's name, while the transaction can still be rolled back.
+        unit = _unit(self, job)
 
         def submit() -> None:
             destination._submit(self, [job])
+
+        def submit_and_report(_: object = None) -> None:
+            submit()
             done()
 
-        def submit_after_commit() -> None:
-            # An exception would make Django drop the transaction's other callbacks.
-            try:
-                submit()
-            except Exception as error:
-                refused(error)
-                logging.getLogger("hero_supervisor.submission").exception(
-                    "submitting task %s (job %s) failed after its transaction had committed",
-                    self.name,
-                    job.id,
-                    extra={"task_name": self.name, "job_id": job.id},
-                )
-
-        if not _django_db.defer(submit_after_commit if isinstance(destination, _Cluster) else submit):
-            submit()
+        if isinstance(destination, _Cluster):
+            # An ID or a unique key may meet that of an earlier call, which must then have been stored.
+            client = None if self._options.get("id") or job.unique else destination._client
+            call = _task_commits.Waiting(self.name, unit, client, submit, done, refused)
+            if _django_db.defer(_task_commits.submit_all, call):
+                return
+        elif _django_db.defer(submit_and_report, None):
+            return
+        submit_and_report()
 
     def _job(self, args: Sequence[Any], kwargs: Mapping[str, Any], fields: Mapping[str, Any]) -> Job:
         if self.function in self.app._superseded:
@@ -385,6 +410,11 @@ class Task(Generic[P, R, D]):
         return jobs, group
 
 
+def _unit(task: Task[Any, Any, Any], job: Job) -> _task_sending.Unit:
+    call, handling = _task_failures.split(task, job)
+    return (call, handling[1]) if handling else (call,)
+
+
 class _Cluster:
     """The `_Destination` outside tests."""
 
@@ -392,8 +422,7 @@ class _Cluster:
         self._client = client
 
     def _submit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None:
-        parts = (_task_failures.split(task, job) for job in jobs)
-        units = [(job, handling[1]) if handling else (job,) for job, handling in parts]
+        units = [_unit(task, job) for job in jobs]
         _task_sending.send(self._client, units, bool(task._options.get("id")), _task_repeats.offsets(task._options))
 
     async def _asubmit(self, task: Task[Any, Any, Any], jobs: list[Job]) -> None:
