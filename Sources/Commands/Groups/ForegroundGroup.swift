@@ -65,6 +65,8 @@ final class ForegroundGroup: Sendable {
     while let ends = try await watch.next() {
       await yieldToInterrupt()
       let results = await results(of: ends)
+      let errors =
+        printsJSON ? [:] : await shortErrors(of: ends.map { group.members[$0.index].id }.filter { results[$0] != nil })
       for first in stride(from: 0, to: ends.count, by: Self.maximumConcurrent) {
         let part = Array(ends[first...].prefix(Self.maximumConcurrent))
         let outputs = await part.concurrentMap { [group, printsJSON] end in
@@ -73,7 +75,7 @@ final class ForegroundGroup: Sendable {
           var output = MemberOutput(id: id, status: end.status, isTask: isTask)
           output.mayHideFailure = group.members[end.index].template["allow_failure"] == .bool(true)
           if group.isByNode { output.node = group.members[end.index].name }
-          await output.fetch(result: results[id], withLogs: !printsJSON, from: group.node)
+          await output.fetch(result: results[id], stderr: errors[id], withLogs: !printsJSON, from: group.node)
           return output
         }
         if let outage = outputs.compactMap(\.problem).first(where: { $0.status == .unreachable }) { throw outage }
@@ -137,10 +139,23 @@ final class ForegroundGroup: Sendable {
       // Such a result is only a notice; the output is in the log.
       if MessageText.isResultNotice(text) { continue }
       // Only `job.result` tells whether a secret was masked.
-      if MaskCounts.mayApply(to: text.utf8) { continue }
+      if MaskCounts.mayApply(to: Array(text.utf8)) { continue }
       results[job[cell: "id"]] = job["result"]
     }
     return results
+  }
+
+  /// Returns the standard error of those ended jobs for which one batch of calls holds all of it.
+  private func shortErrors(of ids: [String]) async -> [String: [UInt8]] {
+    let calls = ids.map { id -> (method: String, params: JSON) in
+      ("job.logs", ["job_id": .string(id), "stream": "stderr", "limit": 4096])
+    }
+    var errors: [String: [UInt8]] = [:]
+    for case (let id, .success(let log)) in zip(ids, (try? await group.node.client.batch(calls)) ?? [])
+    where log["eof"] == true && log["dropped"] == 0 && log["encoding"] == "utf-8" {
+      errors[id] = log["data"]?.stringValue.map { Array($0.utf8) }
+    }
+    return errors
   }
 
   /// - Returns: whether all of the member's output was delivered.

@@ -37,15 +37,15 @@ struct MemberOutput: Sendable {
 
   init(id: String, status: String, isTask: Bool) { (self.id, self.status, self.isTask) = (id, status, isTask) }
 
-  /// - Parameter result: the job's result, if it is already known.
-  mutating func fetch(result: JSON?, withLogs: Bool, from node: NodeConnection) async {
+  /// The job's result and its standard error are read unless they are given.
+  mutating func fetch(result: JSON?, stderr: [UInt8]? = nil, withLogs: Bool, from node: NodeConnection) async {
     guard status != "deleted" else {
       error = "it was deleted"
       return
     }
     let deadline = ContinuousClock.now + ContextWatch.patience
     while true {
-      do throws(CommandFailure) { return try await read(result, withLogs: withLogs, node) } catch {
+      do throws(CommandFailure) { return try await read(result, stderr, withLogs: withLogs, node) } catch {
         guard error.isTransient || (error.status == .unreachable && ContinuousClock.now < deadline) else {
           problem = CommandFailure(
             message: "cannot read the output of job \(id): \(error.message)", status: error.status)
@@ -57,7 +57,9 @@ struct MemberOutput: Sendable {
     }
   }
 
-  private mutating func read(_ known: JSON?, withLogs: Bool, _ node: NodeConnection) async throws(CommandFailure) {
+  private mutating func read(_ known: JSON?, _ knownErrors: [UInt8]?, withLogs: Bool, _ node: NodeConnection)
+    async throws(CommandFailure)
+  {
     var result = known
     do throws(CommandFailure) {
       if result == nil { result = try await node.result(of: "job.result", ["job_id": .string(id)]) }
@@ -88,8 +90,8 @@ struct MemberOutput: Sendable {
     }
     (isTruncated, isPartial) = (missing > 0, problem != nil)
     guard withLogs else { return }
-    try await errors.readToEnd(from: node)
-    stderr = errors.bytes
+    if knownErrors == nil { try await errors.readToEnd(from: node) }
+    stderr = knownErrors ?? errors.bytes
     if errors.missing > 0 { stderr += "\nwarning: stderr is truncated: \(errors.missing) bytes were dropped\n".utf8 }
   }
 

@@ -20,16 +20,19 @@ struct JobAction: Sendable {
   var planMethod: String?
   /// Parameters of its dry run that narrow the selection, so that the action cannot do without a plan.
   var planFields = JSONObject()
+  /// The method that does the same as `method` for each of some jobs, and the parameter that names them.
+  var pageCall: (method: String, selector: @Sendable ([String]) -> JSONObject)?
 
   static let start = JobAction(
     method: "job.start", verb: "start", done: "queued", allowedStates: [.created], defaultStates: [.created])
   static let stop = JobAction(
     method: "job.stop", verb: "stop", done: "stopped", allowedStates: [.created, .queued, .running],
-    defaultStates: [.queued, .running], order: .dependentsFirst, planMethod: "jobs.stop")
+    defaultStates: [.queued, .running], order: .dependentsFirst, planMethod: "jobs.stop",
+    pageCall: ("jobs.stop", { ["plan": .array($0.map { ["id": .string($0)] })] }))
   static let delete = JobAction(
     method: "job.delete", verb: "delete", done: "deleted",
     allowedStates: [.created, .queued, .completed, .failed, .timeout],
-    defaultStates: [.completed, .failed, .timeout])
+    defaultStates: [.completed, .failed, .timeout], pageCall: ("jobs.delete", { ["ids": JSON(strings: $0)] }))
   static let retry = JobAction(
     method: "job.retry", verb: "retry", done: "queued", allowedStates: [.completed, .failed, .timeout],
     defaultStates: [.failed, .timeout], order: .dependenciesFirst, planMethod: "jobs.retry")

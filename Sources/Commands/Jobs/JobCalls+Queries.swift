@@ -11,7 +11,7 @@ extension JobCalls {
   ) {
     var found = JobQueryResults()
     var query = filter
-    query["fields"] = ["runner", "status"]
+    query["fields"] = action.order == .any ? ["runner", "status"] : ["runner", "status", "after", "always"]
     for state in states {
       query["status"] = .string(state.rawValue)
       try await found.fetch(query, from: node)
@@ -33,22 +33,33 @@ extension JobCalls {
   /// Groups jobs into stages, each of which must be complete before the next begins.
   /// - Parameter isFromFilter: if so, a stop leaves out the `always` steps, with a notice.
   func stages(of ids: [String], _ action: JobAction, isFromFilter: Bool) async throws(CommandFailure) -> [[String]] {
-    let sparing = isFromFilter && action.order == .dependentsFirst && fields["force"] != .bool(true)
-    guard sparing || action.order != .any && ids.count > 1 else { return [ids] }
-    var entries: [JobOrder.Entry] = []
+    guard spares(action, isFromFilter) || action.order != .any && ids.count > 1 else { return [ids] }
+    var jobs: [JSON] = []
     var connectionFailure: CommandFailure?
     await forEach(ids, "job.get") { id, answer in
       // A job that the node will not return stays in the list, so that the action reports why.
       if case .failure(let failure) = answer, failure.status != .refused { connectionFailure = failure }
-      let job = (try? answer.get()) ?? JSON.null
-      if sparing, job["always"] == .bool(true), job["status"] == "queued" || job["status"] == "running" {
-        return StandardStreams.error("note: \(id) has always, so it still runs; `job stop --force` stops it\n")
-      }
-      entries.append(
-        (JobID(trusted: id), job["status"] == "running", (job["after"]?.elements ?? []).map { JobID(trusted: $0.cell) })
-      )
+      jobs.append((try? answer.get()) ?? ["id": .string(id)])
     }
     if let connectionFailure { throw connectionFailure }
+    return stages(ofListed: jobs, action, isFromFilter: isFromFilter)
+  }
+
+  /// Likewise, for jobs whose `status`, `after` and `always` are known.
+  func stages(ofListed jobs: [JSON], _ action: JobAction, isFromFilter: Bool) -> [[String]] {
+    guard action.order != .any else { return [jobs.map { $0[cell: "id"] }] }
+    let entries = jobs.compactMap { job -> JobOrder.Entry? in
+      let (id, isRunning) = (job[cell: "id"], job["status"] == "running")
+      if spares(action, isFromFilter), job["always"] == .bool(true), isRunning || job["status"] == "queued" {
+        StandardStreams.error("note: \(id) has always, so it still runs; `job stop --force` stops it\n")
+        return nil
+      }
+      return (JobID(trusted: id), isRunning, (job["after"]?.elements ?? []).map { JobID(trusted: $0.cell) })
+    }
     return action.order.stages(of: entries).map { $0.map(\.rawValue) }
+  }
+
+  private func spares(_ action: JobAction, _ isFromFilter: Bool) -> Bool {
+    isFromFilter && action.order == .dependentsFirst && fields["force"] != .bool(true)
   }
 }

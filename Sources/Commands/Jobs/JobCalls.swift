@@ -58,7 +58,8 @@ struct JobCalls {
   func apply(_ action: JobAction, stages: [[String]], isFromFilter: Bool = false) async throws(CommandFailure) {
     var report = Report(action: action, isFromFilter: isFromFilter, tally: JobTally(total: stages.joined().count))
     for stage in stages where report.connectionFailure == nil {
-      await forEach(stage, action.method, fields) { id, answer in
+      let rest = isFromFilter ? await applyInPages(action, to: stage, &report) : stage
+      await forEach(rest, action.method, fields) { id, answer in
         switch answer {
         case .success(let result):
           report.tally.done += 1
@@ -70,6 +71,45 @@ struct JobCalls {
     try report.finish()
   }
 
+  /// Applies an action to the jobs of one stage, with a call for each page of them.
+  /// - Returns: the jobs that need calls of their own, as for a key that may not call the method for many.
+  private func applyInPages(_ action: JobAction, to ids: [String], _ report: inout Report) async -> [String] {
+    guard ids.count > 1, let (method, selector) = action.pageCall else { return ids }
+    for start in stride(from: 0, to: ids.count, by: Self.entriesPerCall) {
+      let page = Array(ids[start...].prefix(Self.entriesPerCall))
+      do throws(CommandFailure) {
+        let params = JSONObject(members: selector(page).members + fields.members)
+        let result = try await node.call(method, .object(params))
+        note(result, of: page.map { ($0, $0) }, action, &report)
+      } catch {
+        if error.code == ErrorCode.unauthorized { return Array(ids[start...]) }
+        report.connectionFailure = error
+        break
+      }
+    }
+    return []
+  }
+
+  /// Counts and prints the outcomes of a call for many jobs.
+  /// - Parameter jobs: each with the job whose outcome it shares, which for a step is its run.
+  private func note(
+    _ result: JSON, of jobs: [(id: String, callee: String)], _ action: JobAction, _ report: inout Report
+  ) {
+    let outcomes = result["refused"]?.elements ?? []
+    let failures = Dictionary(outcomes.map { ($0[cell: "id"], failure(of: $0, action)) }) { $1 }
+    var lines = ""
+    for (id, callee) in jobs {
+      guard let failure = failures[callee] else {
+        report.tally.done += 1
+        lines += line(action, id, .null)
+        continue
+      }
+      // A run's refusal is reported once, and not for each step.
+      if id == callee { report.add(failure, isOwnState: failure.job ?? id == id) }
+    }
+    StandardStreams.out(lines)
+  }
+
   /// Has the node carry out the plan of a filter, and nothing else.
   func carryOut(_ plan: PlannedChange, _ action: JobAction) async throws(CommandFailure) {
     guard let method = action.planMethod else { return }
@@ -78,26 +118,12 @@ struct JobCalls {
     for outcome in plan.refused { report.add(failure(of: outcome, action), isOwnState: false) }
     for part in plan.parts(of: Self.entriesPerCall) where report.connectionFailure == nil {
       let params = JSONObject(members: [("plan", .array(Array(part)))] + fields.members)
-      let outcomes: [JSON]
       do throws(CommandFailure) {
-        outcomes = try await node.call(method, .object(params))["refused"]?.elements ?? []
+        let result = try await node.call(method, .object(params))
+        note(result, of: part.map { ($0[cell: "id"], ($0["run"] ?? $0["id"])?.cell ?? "") }, action, &report)
       } catch {
         report.connectionFailure = error
-        break
       }
-      let failures = Dictionary(outcomes.map { ($0[cell: "id"], failure(of: $0, action)) }) { $1 }
-      var lines = ""
-      for entry in part {
-        let (id, callee) = (entry[cell: "id"], (entry["run"] ?? entry["id"])?.cell ?? "")
-        guard let failure = failures[callee] else {
-          report.tally.done += 1
-          lines += line(action, id, .null)
-          continue
-        }
-        // A run's refusal is reported once, and not for each step.
-        if id == callee { report.add(failure, isOwnState: failure.job ?? id == id) }
-      }
-      StandardStreams.out(lines)
     }
     try report.finish()
   }

@@ -113,7 +113,7 @@ struct JobSelection: ParsableArguments {
     warn(of: missing)
     // Queries return the newest job first, but retries should keep the order of submission.
     let ordered = action.order == .dependenciesFirst ? Array(found.reversed()) : found
-    let stages = try await calls.stages(of: ordered.map { $0[cell: "id"] }, action, isFromFilter: true)
+    let stages = calls.stages(ofListed: ordered, action, isFromFilter: true)
     let covered = Set(stages.joined())
     let jobs = found.filter { covered.contains($0[cell: "id"]) }
     if dryRun {

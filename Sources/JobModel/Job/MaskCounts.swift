@@ -18,12 +18,13 @@ package struct MaskCounts: Hashable, Sendable {
   }
 
   /// Whether output has the marker. If not, nobody needs to look up its counts.
-  package static func mayApply(to output: some Sequence<UInt8>) -> Bool {
+  package static func mayApply(to output: [UInt8]) -> Bool {
     var run = 0
-    return output.contains { byte in
+    for byte in output {
       run = byte == UInt8(ascii: "*") ? run + 1 : 0
-      return run == 3
+      if run == 3 { return true }
     }
+    return false
   }
 
   /// What to tell someone who uses `subject` as data.

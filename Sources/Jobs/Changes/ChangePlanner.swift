@@ -38,10 +38,18 @@ package struct ChangePlanner: Sendable {
     (self.runs, self.templates, self.scope, self.caller, self.limit) = (runs, templates, scope, caller, limit)
   }
 
-  package func deletion(of filter: Filter) async throws(SupervisorError) -> ChangePlan {
+  package func deletion(of selector: Selector) async throws(SupervisorError) -> ChangePlan {
     var selection = ChangeSelection()
-    for status in filter.statuses ?? [.completed, .failed, .timeout] {
-      try await search(filter, in: status, atMost: limit, &selection) { $0.add($1) }
+    switch selector {
+    case .ids(let ids):
+      var seen: Set<JobID> = []
+      selection.plan.listing = ids.filter { seen.insert($0).inserted }
+      selection.plan.entries = selection.plan.listing.map { ChangePlan.Entry(id: $0) }
+      return selection.plan
+    case .filter(let filter):
+      for status in filter.statuses ?? [.completed, .failed, .timeout] {
+        try await search(filter, in: status, atMost: limit, &selection) { $0.add($1) }
+      }
     }
     return await finish(selection, .any)
   }

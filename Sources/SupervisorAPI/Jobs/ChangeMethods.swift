@@ -7,8 +7,8 @@ import Supervisor
 extension SupervisorAPI {
   func changeMethod(_ kind: ChangeRequest.Kind) -> Method<APICall> {
     Method(parameters: ["params"], tooBigHint: "use a narrower filter") {
-      (params, call, bytes) async throws(JSONRPCError) in
-      let selectors = kind == .delete ? ["filter"] : ["filter", "ids", "plan"]
+      (params, call) async throws(JSONRPCError) -> Answer.Pieces in
+      let selectors = kind == .delete ? ["filter", "ids"] : ["filter", "ids", "plan"]
       let planning = kind == .delete ? [] : kind == .retry ? ["limit", "skip_stopped"] : ["limit"]
       let further = planning + ChangeRequest.fields(of: kind)
       let grant = try authenticator.admit(params, call, fields: ["secret", "dry_run"] + selectors + further)
@@ -36,7 +36,7 @@ extension SupervisorAPI {
         plan.refused += await attributed(to: grant) { [plan] in await carryOut(plan, kind, change, of: grant.jobs) }
       }
       call.add(unreachable: Array(plan.unreachable))
-      await plan.write(listsEntries: isDryRun && kind != .delete, into: &bytes, on: registry.loop)
+      return plan.pieces(listsEntries: isDryRun && kind != .delete, on: registry.loop)
     }
   }
 
@@ -47,7 +47,7 @@ extension SupervisorAPI {
       params.optional("ids") != nil ? .ids(try params.bulkIDs("ids")) : .filter(try filter(kind, params, grant))
     let skipsStopped = try params.bool("skip_stopped", default: false)
     return try await mapErrors { () async throws(SupervisorError) in
-      if kind == .delete, case .filter(let filter) = selector { return try await planner.deletion(of: filter) }
+      if kind == .delete { return try await planner.deletion(of: selector) }
       if kind == .stop { return try await planner.stop(selector, force: change.force) }
       return try await planner.retry(selector, skipsStopped: skipsStopped)
     }
@@ -86,6 +86,8 @@ extension SupervisorAPI {
     async -> [(id: JobID, error: SupervisorError)]
   {
     var refused: [(id: JobID, error: SupervisorError)] = []
+    // Unlike a job that a filter has selected, one that is named may be deleted while it waits.
+    let filtered = Set(plan.entries.lazy.filter { kind == .delete && $0.status != nil }.map(\.id))
     for stage in plan.stages {
       let errors = await registry.submissions.forEachJob(stage) { (id) async throws(SupervisorError) in
         switch kind {
@@ -93,8 +95,11 @@ extension SupervisorAPI {
         case .retry: try await registry.jobs.retry(id, of: scope, timeout: change.timeout, isPlanned: true)
         case .delete:
           // The job may have been retried since it was selected.
-          let status = try await registry.jobs.summary(id).status
-          if status == .queued || status == .running { throw .store(.wrongState(id, status)) }
+          if filtered.contains(id), case let status = try await registry.jobs.summary(id).status,
+            status == .queued || status == .running
+          {
+            throw .store(.wrongState(id, status))
+          }
           try await registry.jobs.delete(id, of: scope)
         }
       }

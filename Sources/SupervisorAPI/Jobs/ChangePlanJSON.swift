@@ -1,30 +1,48 @@
 import EventLoop
 import JSONRPC
 import Supervisor
+import Synchronization
 
 extension ChangePlan {
   /// The most ids that a note lists.
   private static let maximumNoted = 1000
 
-  /// Writes the result of a call. A tree of all entries would hold up the loop.
-  func write(listsEntries: Bool, into bytes: inout [UInt8], on loop: EventLoop) async {
-    var pacer = Pacer(on: loop)
-    func write<Element>(_ start: String, _ elements: [Element], _ encode: (Element) -> JSON) async {
-      bytes += "\(start):[".utf8
-      for (index, element) in elements.enumerated() {
-        await pacer.pace()
-        if index > 0 { bytes.append(UInt8(ascii: ",")) }
-        encode(element).write(into: &bytes)
+  /// How many elements of a list are encoded at a time.
+  private static let pageSize = 1000
+
+  /// Returns the result of a call in pages. A plan can exceed any limit on a response, and would hold up the loop.
+  func pieces(listsEntries: Bool, on loop: EventLoop) -> Answer.Pieces {
+    var pages: [@Sendable () -> [UInt8]] = []
+    func add(_ text: String) { pages.append { Array(text.utf8) } }
+    func add<Element: Sendable>(_ start: String, _ elements: [Element], _ encode: @escaping @Sendable (Element) -> JSON) {
+      add("\(start):[")
+      for first in stride(from: 0, to: elements.count, by: Self.pageSize) {
+        pages.append {
+          var bytes: [UInt8] = []
+          for index in first..<min(first + Self.pageSize, elements.count) {
+            if index > 0 { bytes.append(UInt8(ascii: ",")) }
+            encode(elements[index]).write(into: &bytes)
+          }
+          return bytes
+        }
       }
-      bytes.append(UInt8(ascii: "]"))
+      add("]")
     }
-    await write(#"{"ids""#, listing) { .string($0.rawValue) }
-    await write(#","refused""#, refused) { .outcome($0.id, JSONRPCError($0.error)) }
-    bytes += #","more":\#(hasMore)"#.utf8
-    if listsEntries { await write(#","plan""#, entries, Self.encode) }
-    if !notes.isEmpty { await write(#","notes""#, notes, Self.encode) }
-    if !unreachable.isEmpty { await write(#","unreachable""#, unreachable.sorted()) { .string($0.rawValue) } }
-    bytes.append(UInt8(ascii: "}"))
+    add(#"{"ids""#, listing) { .string($0.rawValue) }
+    add(#","refused""#, refused) { .outcome($0.id, JSONRPCError($0.error)) }
+    add(#","more":\#(hasMore)"#)
+    if listsEntries { add(#","plan""#, entries) { Self.encode($0) } }
+    if !notes.isEmpty { add(#","notes""#, notes) { Self.encode($0) } }
+    if !unreachable.isEmpty { add(#","unreachable""#, unreachable.sorted()) { .string($0.rawValue) } }
+    add("}")
+    let next = Atomic(0)
+    return { [pages] in
+      let index = next.add(1, ordering: .relaxed).oldValue
+      guard index < pages.count else { return nil }
+      let page = pages[index]()
+      if page.count > Self.pageSize { await loop.yieldToIO() }
+      return page
+    }
   }
 
   private static func encode(_ entry: Entry) -> JSON {

@@ -41,6 +41,7 @@ extension JSON {
           "role": .string(mark.role.rawValue),
         ]
       }
+    case .always: job.rules.always ? true : nil
     case .after:
       job.options.flatMap { $0.after.isEmpty ? Optional.none : JSON.array($0.after.map { .string($0.rawValue) }) }
     }
