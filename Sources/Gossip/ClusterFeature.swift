@@ -19,6 +19,8 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let majority = ClusterFeature(10, "acting with a majority")
   /// The stored plans of deployments, their locks and history, and the fields `install` and `links` of code.
   package static let deployments = ClusterFeature(10, "deploying code")
+  /// Jobs that share a slot, and the calls that report and lease lists of them.
+  package static let windows = ClusterFeature(10, "running short jobs in windows")
 }
 
 extension MemberProfile {

@@ -31,8 +31,11 @@ public enum JobColumns {
   package static let features = """
     CAST(CASE WHEN args IS NULL THEN 0 ELSE \(JobFeatures.arguments.rawValue) END
       + CASE WHEN coalesce(stdin, inputs, artifacts, input_from) IS NULL THEN 0 ELSE \(JobFeatures.files.rawValue) END
-      + CASE WHEN secret_env IS NULL THEN 0 ELSE \(JobFeatures.secrets.rawValue) END AS BIGINT)
+      + CASE WHEN secret_env IS NULL THEN 0 ELSE \(JobFeatures.secrets.rawValue) END
+      + CASE WHEN attempt = 0 THEN 0 ELSE \(hasStartedFlag) END AS BIGINT)
     """
+  /// Set in `features` for a job that has started before.
+  static let hasStartedFlag: Int64 = 256
 
   /// The length in characters above which a job's history loses its oldest lines.
   public static let maximumHistory = 16_384

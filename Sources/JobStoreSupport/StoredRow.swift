@@ -70,13 +70,14 @@ extension WaitingJob {
   public init(_ row: some StoredRow) {
     let notBefore = row.time(4).map(Timestamp.init(milliseconds:))
     let unmet = row.text(7).map([JobID].init(text:))
+    let (options, flags) = (row.text(5).map(JobOptions.init(text:)), row.int(8) ?? 0)
     self.init(
       id: JobID(trusted: row.text(0)!), runner: RunnerName(trusted: row.text(1)!),
       executor: ExecutorName(trusted: row.text(2)!), position: row.int(3) ?? 0,
       timing: JobTiming(
-        row.text(5).map(JobOptions.init(text:)), notBefore: notBefore, unmet: unmet,
-        features: JobFeatures(rawValue: UInt8(row.int(8) ?? 0))),
+        options, notBefore: notBefore, unmet: unmet, features: JobFeatures(rawValue: UInt8(truncatingIfNeeded: flags))),
       callerID: row.encodedText(6)!)
+    runsAlone = flags & JobColumns.hasStartedFlag != 0 || options?.startsOnlyOnce == true
   }
 }
 

@@ -354,6 +354,7 @@ package actor Node {
         launcher: parts.launcher, groups: parts.groups, workspaces: parts.workspaces, logger: logger,
         catalog: records.catalog, schedules: records.schedules, labels: records.labels),
       configured: configuration.runners, preferences: configuration.preferredNodes, system: system)
+    registry.context.tasks.start { [keeper = records.keeper] in await NodeRecords.permitWindows(on: registry, keeper) }
     await registry.releases.load(records: records.keeper)
     await registry.use(dataDirectory: configuration.dataDirectory)
     registry.local.failingJobs.inherit(records.alerts.openProblems + records.problems.openOfRunners, at: .now) { _ in

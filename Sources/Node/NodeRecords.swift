@@ -87,6 +87,17 @@ struct NodeRecords {
     try Self.requireUnderstood(await keeper.records)
   }
 
+  /// Lets runners form windows once one has use for them, and no member runs the previous release.
+  static func permitWindows(on registry: RunnerRegistry, _ keeper: RecordKeeper) async {
+    let permit = registry.context.execution.windowPermit
+    repeat {
+      await permit.awaitRequest()
+      if !Task.isCancelled, (try? await RecordWriter(keeper).adopts(.windows, of: registry)) == true {
+        return permit.grant()
+      }
+    } while (try? await registry.loop.sleep(for: .seconds(5))) != nil
+  }
+
   /// Throws if a newer release has stored something that this one would misread or erase.
   static func requireUnderstood(_ records: [Record]) throws(CommandFailure) {
     let (floor, known) = (records.protocolFloor, ClusterVersions.peerProtocols.upperBound)

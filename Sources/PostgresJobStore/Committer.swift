@@ -56,15 +56,34 @@ final class Committer {
     await withCheckedContinuation { continuation in
       stepCount += 1
       let step = PendingStep(
-        id: id, kind: kind, number: stepCount, token: .random(in: .min ... .max), caller: StepCaller(continuation),
+        id: id, kind: kind, number: stepCount, token: kind.makeToken(), caller: StepCaller(.single(continuation)),
         isForOwner: isForOwner, key: kind.takesKey && KeyClaim.current?.job == id ? KeyClaim.current : nil,
         ending: ending)
-      if let error = refusal(of: step) { return step.refuse(error) }
-      stalls.expectAnswer()
-      steps.add(step)
-      accepted?()
-      commitSoon()
+      add(step) { accepted?() }
     }
+  }
+
+  /// Like `submit`, for each step of a list.
+  func submit(all list: [JobStep], accepted: (@Sendable (Int) -> Void)?) async -> [StepResult] {
+    await withCheckedContinuation { continuation in
+      let results = StepList(count: list.count, continuation)
+      for (index, given) in list.enumerated() {
+        let kind = PendingStep.Kind.transition(given.transition)
+        stepCount += 1
+        let step = PendingStep(
+          id: given.id, kind: kind, number: stepCount, token: kind.makeToken(),
+          caller: StepCaller(.listed(results, index: index)), who: given.who, ending: given.ending)
+        add(step) { accepted?(index) }
+      }
+    }
+  }
+
+  private func add(_ step: PendingStep, accepted: () -> Void) {
+    if let error = refusal(of: step) { return step.refuse(error) }
+    stalls.expectAnswer()
+    steps.add(step)
+    accepted()
+    commitSoon()
   }
 
   /// Returns when all writes are on disk, or none is.
@@ -78,7 +97,7 @@ final class Committer {
           if case .create(let record) = write { .create(record, nil) } else { .transition(.enqueue(at: .now)) }
         return PendingStep(
           id: write.job.id, kind: kind, number: stepCount, token: .random(in: .min ... .max),
-          caller: StepCaller(index == writes.count - 1 ? last : nil), isForOwner: isForOwners, key: write.keyClaim,
+          caller: StepCaller(index == writes.count - 1 ? .single(last) : nil), isForOwner: isForOwners, key: write.keyClaim,
           group: stepCount)
       }
       if let error = refusal(of: group[0]) { return group[group.count - 1].refuse(error) }

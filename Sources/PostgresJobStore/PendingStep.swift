@@ -15,6 +15,12 @@ struct PendingStep: QueuedStep {
       default: false
       }
     }
+
+    /// Returns a new `token`. The starts of a window have the same, which tells a later owner that they share a slot.
+    func makeToken() -> Int64 {
+      if case .transition(.start(_, _, let window?)) = self { return Int64(bitPattern: window.bits) }
+      return .random(in: .min ... .max)
+    }
   }
   let id: JobID
   let kind: Kind
@@ -102,16 +108,14 @@ extension ArraySlice<PendingStep> {
 /// the database responds, and the later result is ignored.
 final class StepCaller: @unchecked Sendable {
   // @unchecked: used on the loop's thread only.
-  private var continuation: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>?
+  private var waiter: StepWaiter?
   /// The first result. A group's caller awaits only the last step, and reads the others here.
   private(set) var result: Result<JobRecord, JobStoreError>?
 
-  init(_ continuation: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>?) {
-    self.continuation = continuation
-  }
+  init(_ waiter: StepWaiter?) { self.waiter = waiter }
 
   func resume(returning result: Result<JobRecord, JobStoreError>) {
     if self.result == nil { self.result = result }
-    continuation.take()?.resume(returning: result)
+    waiter.take()?.resume(returning: result)
   }
 }

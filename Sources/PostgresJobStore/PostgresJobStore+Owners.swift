@@ -211,7 +211,7 @@ extension PostgresJobStore {
           WITH changed AS (
             UPDATE hero_jobs AS j SET status = 1, started_at = NULL, pid = NULL, start_ticks = NULL, boot_id = NULL,
               session = NULL, node = NULL, updated_at = \(SQL.now), step = $2, history = \(history),
-              interruptions = j.interruptions + \(interruptions)
+              interruptions = LEAST(j.interruptions + \(interruptions), j.attempt)
             FROM unnest($3::text[], $4::bigint[]) AS x(runner, attempts)
             WHERE j.runner = x.runner AND x.attempts > 0 AND \(condition) AND \(isLost)
             RETURNING \(logged)

@@ -40,6 +40,13 @@ extension PostgresJobStore {
     return try await committer.submit(id, .transition(step), ending: ending, accepted: accepted).get()
   }
 
+  package func transition(all steps: [JobStep], accepted: (@Sendable (Int) -> Void)?) async -> [StepResult] {
+    if sharedWrites.isKeepingOutput {
+      for step in steps where step.transition.isEssential { await sharedWrites.waitForOutput(of: step.id) }
+    }
+    return await committer.submit(all: steps, accepted: accepted)
+  }
+
   public func delete(_ id: JobID) async throws(JobStoreError) {
     let result = await committer.submit(id, .delete)
     if case .failure(.unavailable) = result, committer.isDiskFull, try await retention.deleteFinished([id]) > 0 {

@@ -52,6 +52,8 @@ final class SharedWrites {
     _ = try await transactions.submit(statements, key: key, weight: Self.weight(of: statements))
   }
 
+  var isKeepingOutput: Bool { !keeping.isEmpty }
+
   /// Waits until a job has no pieces in the queue or in flight. The end of its attempt would make them void.
   func waitForOutput(of id: JobID) async {
     if keeping[id] != nil { await kept.wait(while: { keeping[id] != nil }) }

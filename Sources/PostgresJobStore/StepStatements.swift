@@ -16,7 +16,7 @@ struct StepStatements {
   private(set) var creations: [(step: PendingStep, record: JobRecord, output: JobOutput?, place: Int)] = []
   private var enqueues: [(step: PendingStep, at: Timestamp, place: Int)] = []
   private var retries: [(step: PendingStep, at: Timestamp, place: Int)] = []
-  private var starts: [(step: PendingStep, at: Timestamp, lease: JobLease?)] = []
+  private var starts: [(step: PendingStep, at: Timestamp, lease: JobLease?, isInWindow: Bool)] = []
   private var spawns: [(step: PendingStep, process: ProcessIdentity, at: Timestamp)] = []
   // `undone` is subtracted from the attempt count; `notBefore` is the earliest next start.
   private var requeues: [(step: PendingStep, at: Timestamp, undone: Int64, notBefore: Timestamp?)] = []
@@ -34,7 +34,7 @@ struct StepStatements {
       case .create(let record, let output): creations.append((step, record, output, place))
       case .transition(.enqueue(let at, _)): enqueues.append((step, at, place))
       case .transition(.retry(let at, _)): retries.append((step, at, place))
-      case .transition(.start(let at, let lease)): starts.append((step, at, lease))
+      case .transition(.start(let at, let lease, let window)): starts.append((step, at, lease, window != nil))
       case .transition(.spawned(let process, let at)): spawns.append((step, process, at))
       case .transition(.requeue(let at, _)), .transition(.interrupt(let at)): requeues.append((step, at, 0, nil))
       case .transition(.putBack(let at)): requeues.append((step, at, 1, nil))
@@ -112,6 +112,8 @@ struct StepStatements {
   // MARK: Statements
 
   private static let jobOfStep = SQL.lookup("j.id", "x.id")
+  /// `JobRecord.isInWindow`.
+  private static let isInWindow = "(j.status = 2 AND j.attempt > 0 AND j.attempt = j.interruptions)"
   /// Statements compare `abs(p.attempt)`, so that the planner cannot scan the whole primary key for an attempt.
   private static let piecesOfJob = SQL.lookup("p.job", "j.id")
 
@@ -237,14 +239,16 @@ struct StepStatements {
       sql: """
         UPDATE hero_jobs AS j SET status = 2, attempt = j.attempt + 1, started_at = \(at), updated_at = \(at),
           not_before = NULL, lease = x.lease, step = x.step, session = $1, node = $2,
-          history = \(history("j.attempt + 1"))
-        FROM unnest($3::text[], $4::bigint[], $5::timestamptz[], $6::text[], $7::text[])
-          AS x(id, step, at, events, lease)
+          history = \(history("j.attempt + 1")),
+          interruptions = CASE WHEN x.is_in_window AND j.attempt = 0 THEN 1 ELSE j.interruptions END
+        FROM unnest($3::text[], $4::bigint[], $5::timestamptz[], $6::text[], $7::text[], $8::boolean[])
+          AS x(id, step, at, events, lease, is_in_window)
         WHERE \(Self.jobOfStep) AND \(SQL.status) = 1 AND \(Self.isOurs("j.runner", "$1")) RETURNING \(JobColumns.all)
         """,
       parameters: [
         .int(writer.session), .text(writer.node), Self.ids(starts.map(\.step)), Self.tokens(starts.map(\.step)),
         Self.times(starts.map(\.at)), events(starts.map(\.step)), .texts(starts.map { $0.lease?.text }),
+        .bools(starts.map(\.isInWindow)),
       ])
   }
 
@@ -274,7 +278,9 @@ struct StepStatements {
         UPDATE hero_jobs AS j SET status = 1, started_at = NULL, pid = NULL, start_ticks = NULL, boot_id = NULL,
           session = NULL, node = NULL, updated_at = \(at), step = x.step, attempt = j.attempt - x.undone,
           not_before = x.not_before, lease = CASE WHEN x.not_before IS NOT NULL THEN j.lease END,
-          interruptions = j.interruptions + x.interrupted, history = \(history("j.attempt - x.undone"))
+          interruptions = CASE WHEN NOT \(Self.isInWindow) THEN j.interruptions + x.interrupted
+            WHEN x.undone = 0 AND x.not_before IS NULL THEN j.interruptions ELSE j.interruptions - 1 END,
+          history = \(history("j.attempt - x.undone"))
         FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::text[], $7::timestamptz[],
           $8::bigint[]) AS x(id, step, at, undone, events, not_before, interrupted)
         WHERE \(Self.jobOfStep) AND \(SQL.status) = 2 AND \(Self.runsHere("$1")) RETURNING \(JobColumns.all)
@@ -331,6 +337,7 @@ struct StepStatements {
         UPDATE hero_jobs AS j SET status = x.status, result = x.result, completed_at = \(at), updated_at = \(at),
           step = x.step, pid = NULL, start_ticks = NULL, boot_id = NULL, session = NULL, node = NULL,
           stdout = x.stdout, stderr = x.stderr, stdout_dropped = x.stdout_dropped, stderr_dropped = x.stderr_dropped,
+          interruptions = j.interruptions - CAST(\(Self.isInWindow) AS INT),
           unmet = NULL, history = \(history("j.attempt"))\(mayBeSealed ? Self.markingSeal : "")
         FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::bigint[], $6::bytea[], $7::bytea[], $8::bytea[],
           $9::bigint[], $10::bigint[], $11::text[], $12::boolean[])

@@ -17,6 +17,18 @@ extension Backlog {
     package var caller: ExactText?
     /// The sites that must not take the job; `ReadyJobs` sets it.
     var avoided: Rare<AvoidedSites> = .none
+    /// See `WaitingJob.runsAlone`.
+    var runsAlone = false
+    /// Set once the job has left the backlog together with others.
+    package internal(set) var window: LeaseWindow?
+
+    /// Whether nothing about the job depends on the moment of its start, and it may start again after a loss.
+    package var mayJoinWindow: Bool {
+      guard !runsAlone else { return false }
+      guard let timing = timing.value else { return true }
+      return timing.limit == nil && timing.startBefore == nil && timing.shape == nil && !timing.runsLast
+        && !timing.features.contains(.files)
+    }
 
     var closesRun: Bool { timing.value?.closesRun ?? false }
     var priority: Int { timing.value?.priority ?? 0 }
@@ -78,7 +90,7 @@ extension Backlog {
   /// A remote worker that waits for jobs of a runner.
   package struct Fetcher: Hashable, Sendable {
     /// Identifies the worker's pending fetch call within the queue. Later calls have higher numbers.
-    package let number: UInt64
+    package internal(set) var number: UInt64
     package let runner: RunnerName
     /// The executors that the worker supports; `nil` for any.
     package let executors: Set<ExecutorName>?
@@ -174,6 +186,8 @@ extension Backlog {
     package var waiting: [Ticket] = []
     /// Jobs that run, with the runner that each is for.
     package var running: [(id: JobID, runner: RunnerName)] = []
+    /// The windows of those among them that share a slot.
+    package var windows: [JobID: LeaseWindow] = [:]
     /// The runners for which `waiting` has only the jobs with the lowest positions.
     var truncated: Set<RunnerName> = []
     /// Whether jobs may have been queued anywhere in the backlog without this queue being told, as during an outage.
@@ -191,6 +205,15 @@ extension Backlog {
   }
 }
 
+extension Backlog.Fetcher {
+  /// Describes the worker or the peer behind a request.
+  package init(_ request: WorkRequest, by peer: NodeName?, room: Backlog.Room) {
+    self.init(
+      number: 0, runner: request.runner, executors: request.executors, capacity: request.limit,
+      features: request.features, site: peer.map { .peer($0) } ?? .worker(request.worker), room: room)
+  }
+}
+
 extension Backlog.Ticket {
   /// Creates the ticket of a queued job; `nil` for any other job.
   package init?(_ record: JobRecord) {
@@ -198,7 +221,8 @@ extension Backlog.Ticket {
     self.init(
       id: record.job.id, runner: record.job.runner, executor: record.job.executor, position: position,
       timing: Rare(JobTiming(record.job.options, notBefore: record.notBefore, unmet: record.unmetDependencies)),
-      caller: ExactText(record.job.callerID))
+      caller: ExactText(record.job.callerID),
+      runsAlone: record.attempt > 0 || record.job.options?.startsOnlyOnce == true)
   }
 
   /// Creates the ticket with which a running job would be requeued.
@@ -206,13 +230,14 @@ extension Backlog.Ticket {
     self.init(
       id: record.job.id, runner: record.job.runner, executor: record.job.executor, position: record.position ?? 0,
       timing: Rare(JobTiming(record.job.options, notBefore: nil, unmet: record.unmetDependencies)),
-      caller: ExactText(record.job.callerID))
+      caller: ExactText(record.job.callerID), runsAlone: true,
+      window: record.isInWindow ? record.lease.map { LeaseWindow(containing: $0.number) } : nil)
   }
 
   package init(_ job: WaitingJob) {
     self.init(
       id: job.id, runner: job.runner, executor: job.executor, position: job.position, timing: job.timing,
-      caller: ExactText(job.callerID))
+      caller: ExactText(job.callerID), runsAlone: job.runsAlone)
   }
 
   /// Creates the ticket of a waiting job, without its delay if that is over at `now`.

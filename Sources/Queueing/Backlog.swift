@@ -39,7 +39,7 @@ package struct Backlog: Sendable {
   /// Runners whose backlog has not been loaded yet; while there is one, the queue starts no job.
   var unloadedRunners: [RunnerName] { slots.unloaded.sorted() }
   /// Jobs that run elsewhere, by runner.
-  var elsewhere: [RunnerName: Set<JobID>] { slots.all.mapValues(\.elsewhere).filter { !$0.value.isEmpty } }
+  var elsewhere: [RunnerName: Set<JobID>] { slots.all.mapValues(\.elsewhere.ids).filter { !$0.value.isEmpty } }
 
   func holds(_ id: JobID) -> Bool { started.contains(id) }
   func has(_ runner: RunnerName) -> Bool { slots[runner] != nil }
@@ -78,7 +78,7 @@ package struct Backlog: Sendable {
   }
 
   mutating func remove(_ runner: RunnerName) {
-    for id in slots[runner]?.elsewhere ?? [] { vacate(id, of: runner) }
+    for id in slots[runner]?.elsewhere.ids ?? [] { vacate(id, of: runner) }
     slots[runner] = nil
     waiting.remove(runner)
     transfers.remove(runner)
@@ -179,8 +179,7 @@ package struct Backlog: Sendable {
     withdraw(id)
     guard !started.contains(id) else { return }
     slots[runner]?.elsewhere.remove(id)
-    slots[runner]?.executing += 1
-    started.add(ticket, on: runner)
+    if started.add(ticket, on: runner) { slots[runner]?.executing += 1 }
     waiting.ready.countRunning(ticket.withoutRate, at: now)
   }
 
@@ -269,6 +268,37 @@ package struct Backlog: Sendable {
     return nil
   }
 
+  /// Adds the next jobs to the slot of one that has just started, for as long as they may join it. It passes no job
+  /// that the slot could take.
+  /// - Parameter fetcher: the worker or peer that has the slot; `nil` for this node.
+  /// - Returns: the jobs of the slot, beginning with `first`.
+  mutating func formWindow(
+    _ window: LeaseWindow, behind first: Ticket, of runner: RunnerName, size: Int, for fetcher: Fetcher?,
+    at now: ContinuousClock.Instant
+  ) -> [Ticket] {
+    // `mayStart` is false if `first` has taken the last slot.
+    guard starts == .all, slots.unloaded.isEmpty, let own = slots[runner], own.takesJobs, own.rate == nil,
+      !waiting.ready.hasShapes, !waiting.ready.limitsCallers, started.holder(of: first.id) == runner
+    else { return [first] }
+    // A job that the site is kept from must not be passed, since the slot may be the only one.
+    let (limit, taker) = (transfers.limit, Taker(site: fetcher?.site ?? .owner, mayPass: false))
+    let abilities = fetcher?.abilities
+    var tickets = [first]
+    while tickets.count < size,
+      let next = waiting.takeFirst(
+        upTo: limit, for: taker, at: now, if: { $0.executor == first.executor && $0.mayJoinWindow },
+        where: { needs in abilities.map { own.mayLease(needs.executor) && $0.meet(needs) } ?? own.mayStart(needs) })
+    {
+      tickets.append(next)
+    }
+    guard tickets.count > 1 else { return tickets }
+    for index in tickets.indices {
+      tickets[index].window = window
+      started.add(tickets[index], on: runner)
+    }
+    return tickets
+  }
+
   /// Returns when a rate limit next allows a start; `nil` if no job waits or something else blocks the queue.
   func opening(at now: ContinuousClock.Instant) -> ContinuousClock.Instant? {
     guard !waiting.ready.isEmpty, mayStart else { return nil }
@@ -279,13 +309,22 @@ package struct Backlog: Sendable {
 
   /// Frees a job's slot. Call it once the store has accepted the job's result for writing: the start of the next job is
   /// then written after that result, without waiting for its commit.
-  mutating func release(_ id: JobID) { if let runner = started.releaseSlot(of: id) { slots[runner]?.executing -= 1 } }
+  /// - Returns: whether a slot has become free.
+  @discardableResult
+  mutating func release(_ id: JobID) -> Bool {
+    guard let runner = started.releaseSlot(of: id) else { return false }
+    slots[runner]?.executing -= 1
+    return true
+  }
 
   /// Forgets a held job whose result is committed or that did not start.
-  mutating func drop(_ id: JobID) {
-    release(id)
+  /// - Returns: `false` if that certainly lets no other job start.
+  @discardableResult
+  mutating func drop(_ id: JobID) -> Bool {
+    let matters = release(id) || !started.isInWindow(id) || started.hasNextAttempt(id)
     waiting.ready.releaseLimits(of: id)
     if let ticket = started.remove(id) { insert(ticket) }
+    return matters
   }
 
   /// Returns a job that could not start to its original position.
@@ -294,7 +333,9 @@ package struct Backlog: Sendable {
     // The start has ended its delay, which a snapshot that is under way may still have.
     started.noteRescheduled(ticket.id)
     drop(ticket.id)
-    insert(ticket)
+    var waiting = ticket
+    waiting.window = nil
+    insert(waiting)
   }
 
   // MARK: Rates
@@ -332,13 +373,13 @@ package struct Backlog: Sendable {
   // MARK: Jobs that run elsewhere
 
   /// Gives one of the runner's slots to a job that runs elsewhere. If it counts against its keys, it continues to.
-  mutating func occupy(_ id: JobID, of runner: RunnerName) {
+  mutating func occupy(_ id: JobID, of runner: RunnerName, in window: LeaseWindow? = nil) {
     release(id)
     _ = started.remove(id)
     if !has(runner) { waiting.ready.releaseLimits(of: id) }
     withdraw(id)
     started.noteElsewhere(id)
-    slots[runner]?.elsewhere.insert(id)
+    slots[runner]?.elsewhere.insert(id, in: window)
   }
 
   /// Counts those of the jobs that run elsewhere against the concurrency limits of their keys, until `vacate`.
@@ -350,7 +391,7 @@ package struct Backlog: Sendable {
 
   /// Frees the slot and the keys of a job that no longer runs elsewhere.
   mutating func vacate(_ id: JobID, of runner: RunnerName) {
-    if slots[runner]?.elsewhere.remove(id) != nil, !started.contains(id) { waiting.ready.releaseLimits(of: id) }
+    if slots[runner]?.elsewhere.remove(id) == true, !started.contains(id) { waiting.ready.releaseLimits(of: id) }
   }
 
   /// Replaces the set of jobs that a giver still runs, which occupy slots here.
@@ -403,10 +444,10 @@ package struct Backlog: Sendable {
     for runner in runners where slots[runner] != nil && slots[runner]!.lastReading < reading {
       let elsewhere = Set((running[runner] ?? []).map(\.id))
       // A job that no longer runs elsewhere may have been requeued.
-      if !slots[runner]!.isLoaded || !slots[runner]!.elsewhere.isSubset(of: elsewhere) { outdated.insert(runner) }
+      if !slots[runner]!.isLoaded || !slots[runner]!.elsewhere.ids.isSubset(of: elsewhere) { outdated.insert(runner) }
       for id in elsewhere { withdraw(id) }
-      for id in slots[runner]!.elsewhere.subtracting(elsewhere) { vacate(id, of: runner) }
-      slots[runner]!.elsewhere = elsewhere
+      for id in slots[runner]!.elsewhere.ids.subtracting(elsewhere) { vacate(id, of: runner) }
+      for id in elsewhere { slots[runner]!.elsewhere.insert(id, in: snapshot.windows[id]) }
       slots[runner]!.lastReading = reading
       slots[runner]!.isLoaded = true
     }

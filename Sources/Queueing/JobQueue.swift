@@ -391,12 +391,11 @@ public actor JobQueue {
     fetches[number] = Fetch(
       runner: request.runner, abilities: .init(executors: request.executors, features: request.features), signal: signal
     )
+    var fetcher = Backlog.Fetcher(request, by: peer, room: room)
+    fetcher.number = number
     // A batch could include the start that is kept for a larger job.
-    let capacity = peer != nil && reservations.keepsStart ? 1 : request.limit
-    backlog.add(
-      Backlog.Fetcher(
-        number: number, runner: request.runner, executors: request.executors, capacity: capacity,
-        features: request.features, site: peer.map { .peer($0) } ?? .worker(request.worker), room: room))
+    if peer != nil, reservations.keepsStart { fetcher.capacity = 1 }
+    backlog.add(fetcher)
     pump()
     var hasWaited = false
     while fetches[number]!.tickets.isEmpty, !isClosed, runners[request.runner] != nil, !Task.isCancelled {
@@ -408,6 +407,18 @@ public actor JobQueue {
     backlog.removeFetcher(number)
     let tickets = fetches.removeValue(forKey: number)!.tickets
     return tickets.isEmpty && (isClosed || runners[request.runner] == nil) ? nil : (tickets, hasWaited)
+  }
+
+  package var hasReadyJobs: Bool { live.inspect { !$0.waiting.ready.isEmpty } }
+
+  /// See `Backlog.formWindow`. Call it outside `pump`, so that every free slot has had a job first.
+  package func formWindow(
+    behind first: Backlog.Ticket, of runner: RunnerName, size: Int, for fetcher: Backlog.Fetcher?
+  ) -> [Backlog.Ticket] {
+    guard !reservations.hasLeaders else { return [first] }
+    let now = ContinuousClock.now
+    defer { prepareLaterStarts(at: now) }
+    return backlog.formWindow(.random(), behind: first, of: runner, size: size, for: fetcher, at: now)
   }
 
   /// Returns an upper bound on the jobs that a runner could start now.
@@ -505,20 +516,19 @@ public actor JobQueue {
 
   /// The job's process is gone, and its end is about to be written: the next job may start.
   package func release(_ id: JobID) {
-    backlog.release(id)
-    pump()
+    if backlog.release(id) { pump() }
   }
 
   /// The runner is done with a job.
   package func drop(_ id: JobID) {
-    backlog.drop(id)
-    ratedStarts.removeValue(forKey: id)
-    pump()
+    let matters = backlog.drop(id)
+    if !ratedStarts.isEmpty { ratedStarts.removeValue(forKey: id) }
+    if matters { pump() }
   }
 
   /// Gives one of the runner's slots to a job that runs elsewhere, until `vacate` or a snapshot frees it.
-  package func occupy(_ id: JobID, of runner: RunnerName) {
-    backlog.occupy(id, of: runner)
+  package func occupy(_ id: JobID, of runner: RunnerName, in window: LeaseWindow? = nil) {
+    backlog.occupy(id, of: runner, in: window)
     ratedStarts.removeValue(forKey: id)
   }
 
@@ -536,7 +546,9 @@ public actor JobQueue {
   package func countEarlier(_ starts: [RatedStart]) { backlog.countEarlier(starts, time: store.time.now, at: .now) }
 
   /// Waits until a dequeued job's start would count against its rate limits after a crash too.
-  package func waitUntilCounted(_ id: JobID) async { if ratedStarts[id] != nil { await rates?.flush() } }
+  package func waitUntilCounted(_ id: JobID) async {
+    if !ratedStarts.isEmpty, ratedStarts[id] != nil { await rates?.flush() }
+  }
 
   private func record(_ start: Backlog.Start) {
     guard let rates else { return }

@@ -28,7 +28,7 @@ struct QueueSlots: Sendable {
       guard let slots else { return }
       if slots.isAvailable { (isLocal, isRemote) = (slots.workers.includesLocal, slots.workers.includesRemote) }
       (isRated, isUnloaded) = (slots.rate != nil, !slots.isLoaded)
-      free = (slots.takesJobs ? slots.concurrency - slots.executing : 0) - slots.elsewhere.count
+      free = (slots.takesJobs ? slots.concurrency - slots.executing : 0) - slots.elsewhere.slots
     }
   }
 

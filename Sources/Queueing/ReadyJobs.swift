@@ -68,6 +68,7 @@ struct ReadyJobs: Sendable {
     }
   }
 
+  var limitsCallers: Bool { limits.perCaller != nil }
   var laneCount: Int { lanes.count }
 
   func hasLane(_ lane: Backlog.Lane) -> Bool { lanes.all[lane] != nil }
@@ -261,16 +262,17 @@ struct ReadyJobs: Sendable {
   /// Dequeues the next job that has an allowed executor and lies within `limit`.
   mutating func takeFirst(
     upTo limit: StartLimit, in window: BacklogWindow, for taker: Backlog.Taker = .init(),
-    at now: ContinuousClock.Instant,
+    at now: ContinuousClock.Instant, if isWanted: ((Ticket) -> Bool)? = nil,
     where isAllowed: (Backlog.Needs) -> Bool
   ) -> Ticket? {
     let (first, oldest) = heads(upTo: limit, in: window, for: taker, at: now, where: isAllowed)
     guard let first else { return nil }
     // The oldest job may be only in the store.
     let oldestPriority = oldest?.priority ?? window.oldestHorizon?.priority ?? first.priority
-    priorityStreak = first.priority > oldestPriority ? priorityStreak + 1 : 0
-    var taken = first
-    if let oldest, aging > 0, priorityStreak >= aging { (taken, priorityStreak) = (oldest, 0) }
+    var (taken, streak) = (first, first.priority > oldestPriority ? priorityStreak + 1 : 0)
+    if let oldest, aging > 0, streak >= aging { (taken, streak) = (oldest, 0) }
+    guard isWanted?(taken) != false else { return nil }
+    priorityStreak = streak
     lanes.change(Lane(taken)) { $0.removeFirst() }
     setPosition(nil, of: taken.id)
     limits.begin(taken, at: now)

@@ -18,7 +18,7 @@ struct RunnerSlots {
   /// The slots in use by jobs that it holds, including those leased to remote workers.
   var executing = 0
   /// Its jobs that run elsewhere.
-  var elsewhere: Set<JobID> = []
+  var elsewhere = SlotHolders()
   /// The number of the latest store read that set `elsewhere`.
   var lastReading = 0
   /// What this node can start for it at present.
@@ -26,7 +26,7 @@ struct RunnerSlots {
   var rate: StartRate?
   var recentStarts = RecentStarts()
 
-  var free: Int { concurrency - executing - elsewhere.count }
+  var free: Int { concurrency - executing - elsewhere.slots }
   /// Whether it takes jobs and has a free slot.
   var isAvailable: Bool { takesJobs && free > 0 }
   /// Returns when the rate limit allows the next start; `nil` if it does now.

@@ -7,6 +7,7 @@ struct StartedJobs: Sendable {
     let runner: RunnerName
     let position: Int64
     var hasSlot = true
+    var window: LeaseWindow?
     /// Whether `endDelay` was called while the job was held, so that its next attempt skips the backoff.
     var skipsDelay = false
   }
@@ -21,6 +22,8 @@ struct StartedJobs: Sendable {
   }
 
   private var held: [JobID: Held] = [:]
+  /// How many jobs of each window still have its slot.
+  private var windows: [LeaseWindow: Int] = [:]
   /// Jobs that were requeued while a runner still held their previous attempt.
   private var returning: [JobID: Backlog.Ticket] = [:]
   /// The snapshot reads in flight.
@@ -34,18 +37,31 @@ struct StartedJobs: Sendable {
   func contains(_ id: JobID) -> Bool { held[id] != nil }
   func position(of id: JobID) -> Int64? { held[id]?.position }
   func holder(of id: JobID) -> RunnerName? { held[id]?.runner }
-  func usedSlots(of runner: RunnerName) -> Int { held.values.count { $0.runner == runner && $0.hasSlot } }
+  func isInWindow(_ id: JobID) -> Bool { held[id]?.window != nil }
+  func hasNextAttempt(_ id: JobID) -> Bool { returning[id] != nil }
 
-  mutating func add(_ ticket: Backlog.Ticket, on runner: RunnerName) {
-    held[ticket.id] = Held(runner: runner, position: ticket.position)
-    for reading in readings.keys { readings[reading]!.held.insert(ticket.id) }
+  func usedSlots(of runner: RunnerName) -> Int {
+    let windows = held.values.filter { $0.runner == runner && $0.hasSlot }.map(\.window)
+    return windows.count { $0 == nil } + Set(windows.compactMap(\.self)).count
   }
 
-  /// Returns the runner whose slot the job gives up; `nil` if it has none.
+  /// - Returns: whether the job takes a further slot.
+  @discardableResult
+  mutating func add(_ ticket: Backlog.Ticket, on runner: RunnerName) -> Bool {
+    held[ticket.id] = Held(runner: runner, position: ticket.position, window: ticket.window)
+    for reading in readings.keys { readings[reading]!.held.insert(ticket.id) }
+    guard let window = ticket.window else { return true }
+    windows[window, default: 0] += 1
+    return windows[window] == 1
+  }
+
+  /// Returns the runner whose slot becomes free; `nil` if the job has none, or others of its window still have it.
   mutating func releaseSlot(of id: JobID) -> RunnerName? {
     guard let job = held[id], job.hasSlot else { return nil }
     held[id]!.hasSlot = false
-    return job.runner
+    guard let window = job.window, let count = windows[window] else { return job.runner }
+    windows[window] = count > 1 ? count - 1 : nil
+    return count > 1 ? nil : job.runner
   }
 
   /// Forgets a job, and returns the ticket of its next attempt if there is one.

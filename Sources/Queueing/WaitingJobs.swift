@@ -150,13 +150,15 @@ struct WaitingJobs: Sendable {
   }
 
   /// Dequeues the first job up to a position whose executor is allowed and whose limits have room.
+  /// - Parameter isWanted: if it refuses that job, none is dequeued.
   mutating func takeFirst(
     upTo limit: StartLimit, for taker: Backlog.Taker, at now: ContinuousClock.Instant,
+    if isWanted: ((Ticket) -> Bool)? = nil,
     where isAllowed: (Backlog.Needs) -> Bool
   )
     -> Ticket?
   {
-    while let ticket = ready.takeFirst(upTo: limit, in: window, for: taker, at: now, where: isAllowed) {
+    while let ticket = ready.takeFirst(upTo: limit, in: window, for: taker, at: now, if: isWanted, where: isAllowed) {
       noteRemoved(ticket.id)
       guard isWithheld(ticket.id) else { return ticket }
       ready.refundStart(ticket)

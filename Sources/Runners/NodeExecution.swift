@@ -7,6 +7,7 @@ package final class NodeExecution: Sendable {
   package let work: WorkLoop
   package let slots: NodeSlots
   package let detours: DetourKeeper
+  package let windowPermit: WindowPermit
   package let leftoverRuns = LeftoverRuns()
   package let executors: Executors
   package let processes: ProcessGuard
@@ -31,6 +32,7 @@ package final class NodeExecution: Sendable {
     work = WorkLoop(engine, logger: logger)
     slots = NodeSlots(limit: settings.slots, capacity: settings.resources.completed(), timing: (tasks, loop))
     detours = DetourKeeper(node: settings.node, on: loop)
+    windowPermit = WindowPermit(on: loop)
     self.executors = executors
     self.settings = settings
     self.processes = processes

@@ -21,11 +21,11 @@ struct PendingStep: QueuedStep {
   /// request order even if this step must first wait for its job's record to be read from disk.
   let position: Int64?
   /// The API key that requested the step; empty for a node's own action.
-  let who = JobEvent.caller
+  var who = JobEvent.caller
   var ending: EndDetails?
-  let continuation: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>
+  let waiter: StepWaiter
 
-  func refuse(_ error: JobStoreError) { continuation.resume(returning: .failure(error)) }
+  func refuse(_ error: JobStoreError) { waiter.resume(returning: .failure(error)) }
 
   /// Whether the step is retried until it is written: a job's end must not be lost.
   var isEssential: Bool { if case .transition(let transition) = kind { transition.isEssential } else { false } }

@@ -237,6 +237,19 @@ public actor SQLiteJobStore: JobStore {
     try await submit(id, .transition(step), ending: ending, accepted: accepted).get()
   }
 
+  package func transition(all steps: [JobStep], accepted: (@Sendable (Int) -> Void)?) async -> [StepResult] {
+    await withCheckedContinuation { continuation in
+      let list = StepList(count: steps.count, continuation)
+      for (index, given) in steps.enumerated() {
+        let kind = PendingStep.Kind.transition(given.transition)
+        let step = PendingStep(
+          id: given.id, kind: kind, position: position(of: kind), who: given.who, ending: given.ending,
+          waiter: .listed(list, index: index))
+        records.whenLoaded(given.id) { loaded in self.add(step, to: loaded) { accepted?(index) } }
+      }
+    }
+  }
+
   public func delete(_ id: JobID) async throws(JobStoreError) {
     let result = await submit(id, .delete)
     if case .failure(.unavailable) = result, reserve != nil, !isDamaged { return try await deleteAlone(id) }
@@ -249,7 +262,7 @@ public actor SQLiteJobStore: JobStore {
   ) async -> Result<JobRecord, JobStoreError> {
     await withCheckedContinuation { continuation in
       let step = PendingStep(
-        id: id, kind: kind, position: position(of: kind), ending: ending, continuation: continuation)
+        id: id, kind: kind, position: position(of: kind), ending: ending, waiter: .single(continuation))
       guard !isClosed else { return continuation.resume(returning: .failure(.closed)) }
       if case .create = kind, records.lockIfUnknown(id) {
         // Skip the lookup, since most jobs are new. The insert detects one that already exists.
@@ -379,12 +392,12 @@ public actor SQLiteJobStore: JobStore {
       case (.create(var record, _), _):
         record.position = onDisk?.position
         let isPresent = existing.contains(step.id)
-        step.continuation.resume(returning: isPresent ? .failure(.conflict(step.id)) : .success(record))
+        step.waiter.resume(returning: isPresent ? .failure(.conflict(step.id)) : .success(record))
         records.unlock(step.id)
       case (.transition(.finish), let record?) where !record.status.isFinal:
-        step.continuation.resume(returning: .success(commit.retriedEnds[step.id] ?? record))
-      case (_, let record?): step.continuation.resume(returning: .success(record))
-      case (_, nil): step.continuation.resume(returning: .success(.deleted(step.id)))
+        step.waiter.resume(returning: .success(commit.retriedEnds[step.id] ?? record))
+      case (_, let record?): step.waiter.resume(returning: .success(record))
+      case (_, nil): step.waiter.resume(returning: .success(.deleted(step.id)))
       }
     }
     steps.end()

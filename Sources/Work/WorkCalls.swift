@@ -13,6 +13,10 @@ extension Calls {
   /// Records the outcome that a worker reports. Returns once it is on disk.
   static let finish = Call<(WorkLease, WorkOutcome), Void>(
     "$s10Supervisor04NodeA0C6finishyyAA9WorkLeaseV_AA0D7OutcomeVtYaKFTE")
+  /// Records a worker's reports, and leases its next jobs in the same commit. The number is `WorkRequest.window`.
+  static let exchangeLeases = Call<([LeaseEnd], Int, WorkRequest?), LeaseExchange>("work.exchangeLeases")
+  /// The same for a node that executes jobs. It takes windows of any size.
+  static let exchangeWork = Call<([LeaseEnd], WorkOrder?), LeaseExchange>("work.exchange")
   /// A worker gives a job back.
   static let giveBack = Call<WorkLease, Void>("$s10Supervisor04NodeA0C8giveBackyyAA9WorkLeaseVYaKFTE")
   /// Lists the remote workers that this node has heard from.
@@ -66,8 +70,18 @@ extension LocalLeases {
     calls.serve(Calls.fetch) { request in try await self.fetch(request) }
     calls.serve(Calls.renew) { lease in try await self.renew(lease) }
     calls.serve(Calls.keep) { piece, lease in try await self.keep(piece, of: lease) }
-    calls.serve(Calls.finish) { lease, outcome in try await self.finish(lease, AttemptReport(.finished(outcome))) }
-    calls.serve(Calls.giveBack) { lease in try await self.finish(lease, AttemptReport(.released)) }
+    calls.serve(Calls.finish) { lease, outcome in _ = try await self.finish(lease, AttemptReport(.finished(outcome))) }
+    calls.serve(Calls.giveBack) { lease in _ = try await self.finish(lease, AttemptReport(.released)) }
+    calls.serve(Calls.exchangeLeases) { ends, window, request in
+      var request = request
+      request?.window = min(window, LeaseWindow.maximumJobs)
+      return await self.exchange(ends, fetching: request)
+    }
+    calls.serve(Calls.exchangeWork) { ends, next in
+      await self.exchange(ends) {
+        if let next { await clusterWork.offers.take(next, window: LeaseWindow.maximumJobs) } else { [] }
+      }
+    }
     calls.serve(Calls.workers) { runners in await self.workers(of: runners) }
     calls.serve(Calls.awaitSizes) { node, capacity, room, known in
       await clusterWork.offers.wait(node, capacity: capacity, room: room, known: known)
@@ -100,7 +114,7 @@ extension LocalLeases {
       report.leftovers = leftovers
       return try await finish(lease, report, next: next)
     }
-    calls.serve(Calls.reportLoss) { lease in try await self.finish(lease, AttemptReport(.expired)) }
+    calls.serve(Calls.reportLoss) { lease in _ = try await self.finish(lease, AttemptReport(.expired)) }
   }
 }
 

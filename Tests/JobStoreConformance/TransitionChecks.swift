@@ -94,6 +94,28 @@ extension StoreCheck {
       #expect(expected.status == .completed)
       #expect(try await store.record(job.id).process == nil)
     },
+    StoreCheck("a first attempt in a window counts only once its end is reported") { under in
+      let ends: [(step: JobTransition, attempt: Int, interruptions: Int)] = [
+        (.requeue(at: .at(3)), 1, 1), (.interrupt(at: .at(3)), 1, 1), (.putBack(at: .at(3)), 0, 0),
+        (.retryAfterBackoff("no", notBefore: .at(4), at: .at(3)), 1, 0), (.completed(at: .at(3)), 1, 0),
+        (.failed(at: .at(3)), 1, 0),
+      ]
+      let store = try #require(under.store as? any FullJobStore)
+      let ids = ends.indices.map { JobID(trusted: "job-\($0)") }
+      for id in ids { try await under.store.make(.sample(id.rawValue), .queued) }
+      let start = JobTransition.start(at: .at(2), window: .random())
+      // The refusal of one step leaves the rest of its list alone.
+      let starts = await store.transition(
+        all: ([JobID(trusted: "none")] + ids).map { JobStep($0, start) }, accepted: nil)
+      #expect(starts.map { try? $0.get().isInWindow } == [nil] + ids.map { _ in true })
+      let results = await store.transition(all: zip(ids, ends).map { JobStep($0, $1.step) }, accepted: nil)
+      for (id, (result, end)) in zip(ids, zip(results, ends)) {
+        for record in [try result.get(), try await under.store.record(id)] {
+          #expect(record.attempt == end.attempt && record.interruptions == end.interruptions, "\(end.step)")
+        }
+      }
+      #expect(try await !under.store.transition(ids[0], start).isInWindow)
+    },
     StoreCheck("what each step leaves of state, attempt, times and process is as it is written here") { under in
       typealias Expected = (status: JobStatus, attempt: Int, startedAt: Int64?, completedAt: Int64?, hasProcess: Bool)
       let life: [(step: JobTransition, left: Expected)] = [

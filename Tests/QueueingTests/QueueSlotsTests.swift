@@ -19,7 +19,7 @@ struct QueueSlotsTests {
         case 5: slots[runner]?.isLoaded = true
         case 6: slots[runner]?.rate = flag ? StartRate(starts: 1, seconds: 1) : nil
         case 7: slots[runner]?.workers = RunnerWorkers.allCases[number]
-        default: slots[runner]?.elsewhere.insert(JobID(trusted: "j\(number)"))
+        default: slots[runner]?.elsewhere.insert(JobID(trusted: "j\(number)"), in: nil)
         }
         let names = { (isIncluded: (RunnerSlots) -> Bool) in Set(slots.all.filter { isIncluded($1) }.keys) }
         #expect(
@@ -28,7 +28,7 @@ struct QueueSlotsTests {
         #expect(slots.rated == names { $0.rate != nil }, "seed \(seed)")
         #expect(slots.unloaded == names { !$0.isLoaded }, "seed \(seed)")
         let unused = slots.all.values.filter(\.takesJobs).reduce(0) { $0 + $1.concurrency - $1.executing }
-        #expect(slots.free == unused - slots.all.values.reduce(0) { $0 + $1.elsewhere.count }, "seed \(seed)")
+        #expect(slots.free == unused - slots.all.values.reduce(0) { $0 + $1.elsewhere.slots }, "seed \(seed)")
       }
     }
   }

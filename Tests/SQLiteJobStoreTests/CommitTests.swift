@@ -11,8 +11,8 @@ struct CommitTests {
     var changes: [JobChange] = []
     _ = await withCheckedContinuation { (caller: CheckedContinuation<Result<JobRecord, JobStoreError>, Never>) in
       let steps = [
-        PendingStep(id: record.id, kind: .create(record, nil), position: nil, continuation: caller),
-        PendingStep(id: record.id, kind: .transition(.enqueue(at: .at(1))), position: 7, continuation: caller),
+        PendingStep(id: record.id, kind: .create(record, nil), position: nil, waiter: .single(caller)),
+        PendingStep(id: record.id, kind: .transition(.enqueue(at: .at(1))), position: 7, waiter: .single(caller)),
       ]
       var jobs = UnwrittenJobs()
       for step in steps { try? jobs.add(step, onDisk: nil) }

@@ -15,7 +15,7 @@ struct UnwrittenJobsTests {
   ) async throws(JobStoreError) {
     let answer = await withCheckedContinuation { continuation in
       do throws(JobStoreError) {
-        try body(kinds.map { PendingStep(id: id, kind: $0, position: nil, continuation: continuation) })
+        try body(kinds.map { PendingStep(id: id, kind: $0, position: nil, waiter: .single(continuation)) })
         continuation.resume(returning: .success(record))
       } catch {
         continuation.resume(returning: .failure(error))

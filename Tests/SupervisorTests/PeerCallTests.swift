@@ -318,6 +318,11 @@ private func callClusterWork(_ node: Peer, _ peer: PeerCallTests.Recorder) async
   try await peer.returning([LeasedJob]()) {
     try await node.call(Calls.reportLeftovers, (lease, TimedReport(timed), leftovers, next: order))
   }
+  timed.duration = .microseconds(70)
+  let (ends, exchange) = ([LeaseEnd(lease, timed)], LeaseExchange(recorded: [true]))
+  try await peer.returning(exchange) { try await node.call(Calls.exchangeWork, (ends, order)) }
+  let request = WorkRequest(runner: runner, worker: WorkerName(trusted: "w"))
+  try await peer.returning(exchange) { try await node.call(Calls.exchangeLeases, (ends, 16, request)) }
   try await node.call(Calls.checkHealth)
   try await peer.returning(true) { try await node.call(Calls.stopWork, lease) }
   try await peer.returning(run) { try await node.call(Calls.currentRun) }

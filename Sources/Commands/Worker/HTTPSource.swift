@@ -8,6 +8,7 @@ struct HTTPSource: WorkSource {
   let job: Job
   let lease: WorkLease
   let length: Duration
+  var place: AttemptWindow.Place?
   private var assignment: Assignment
   private let client: SupervisorClient
   private let worker: RemoteWorker

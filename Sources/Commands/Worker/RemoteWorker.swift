@@ -18,7 +18,7 @@ actor RemoteWorker {
   private let logger: Logger
   /// The jobs that were fetched and are not reported yet.
   private var jobs = 0
-  /// Those of them that only wait to be reported, and take no slot.
+  /// Those of them that wait for their turn in a window or to be reported, and take no slot.
   private var held: Set<WorkLease> = []
   private var freeSlots: Int { concurrency - jobs + held.count }
   /// How many times `stop` was called: the first call lets running jobs finish, the second kills them.
@@ -121,13 +121,19 @@ actor RemoteWorker {
 
   /// Starts the jobs of a response.
   private func begin(_ response: JSON, requestedAt: ContinuousClock.Instant) {
-    for item in response.arrayValue ?? [] {
-      guard let source = HTTPSource(item, client: node.client, worker: self) else {
-        logger.error("cannot decode a fetched job; check the versions of node and worker")
-        continue
+    let sources = (response.arrayValue ?? []).compactMap { item -> HTTPSource? in
+      let source = HTTPSource(item, client: node.client, worker: self)
+      if source == nil { logger.error("cannot decode a fetched job; check the versions of node and worker") }
+      return source
+    }
+    for members in sources.windows(by: \.lease) {
+      let window = AttemptWindow(count: members.count, on: loop, host(of: members.map(\.lease)))
+      jobs += members.count
+      held.formUnion(members.dropFirst().map(\.lease))
+      for (index, var source) in members.enumerated() {
+        source.place = window[index]
+        Task(executorPreference: loop) { [source] in await self.execute(source, requestedAt: requestedAt) }
       }
-      jobs += 1
-      Task(executorPreference: loop) { await self.execute(source, requestedAt: requestedAt) }
     }
   }
 
@@ -142,6 +148,51 @@ actor RemoteWorker {
   func freeSlot(of lease: WorkLease) {
     held.insert(lease)
     changes.resumeAll()
+  }
+
+  // MARK: Windows
+
+  private func host(of leases: [WorkLease]) -> AttemptWindow.Host {
+    AttemptWindow.Host(
+      mayContinue: { [self] in assumeIsolated { $0.stopRequests == 0 } },
+      passSlot: { [self] index in
+        assumeIsolated {
+          $0.held.insert(leases[index - 1])
+          $0.held.remove(leases[index])
+        }
+      },
+      deliver: { [self] reports, vacated in
+        await deliver(reports.map { LeaseEnd(leases[$0.index], $0.report) }, vacating: vacated.map { leases[$0] })
+      })
+  }
+
+  /// Sends a window's reports, and fetches the next window if its slot has become free.
+  /// - Returns: which reports are recorded.
+  private func deliver(_ ends: [LeaseEnd], vacating last: WorkLease?) async -> [Bool] {
+    var params: JSONObject = ["reports": .array(ends.map(\.listed))]
+    if let last, mayFetch(after: last) {
+      var next = request(for: 1)
+      next["window"] = .int(Int64(LeaseWindow.maximumJobs))
+      params["next"] = .object(next)
+    }
+    let requestedAt = ContinuousClock.now
+    guard let response = try? await node.client.call("work.exchange", .object(params)) else { return [] }
+    if let last { held.insert(last) }
+    begin(response["jobs"] ?? .null, requestedAt: requestedAt)
+    let refused = Set((response["refused"]?.elements ?? []).map { $0[cell: "lease"] })
+    return ends.map { end in
+      guard refused.isEmpty || !refused.contains(end.lease.text) else { return false }
+      if end.report.end.isSuccess { logEnd(of: end.lease.job, isSuccess: true) }
+      return true
+    }
+  }
+
+  private func mayFetch(after lease: WorkLease) -> Bool {
+    fetchesWithFinish && stopRequests == 0 && !lacksResources && !held.contains(lease)
+  }
+
+  private func logEnd(of job: JobID, isSuccess: Bool) {
+    logger.info("job ended", metadata: ["job": "\(job)", "outcome": isSuccess ? "completed" : "failed"])
   }
 
   // MARK: Reports
@@ -190,15 +241,9 @@ actor RemoteWorker {
   private func finish(_ lease: WorkLease, _ outcome: WorkOutcome, _ usage: ResourceUsage?, isFinal: Bool = false)
     async throws(ClientError)
   {
-    var params = outcome.members
-    params["lease"] = .string(lease.text)
-    params["cpu_seconds"] = usage?.cpuSeconds.map { .double($0) }
-    params["peak_memory_bytes"] = usage?.peakMemoryBytes.map { .int(Int64($0)) }
-    params["masked"] = usage?.masked?.json
-    params["output_times"] = usage?.times?.json
-    params["leftovers"] = outcome.isSuccess ? usage?.leftovers?.json : nil
+    var params = outcome.members(of: lease, usage)
     if isFinal { params["retry"] = false }
-    let fetches = !isFinal && fetchesWithFinish && stopRequests == 0 && !lacksResources && !held.contains(lease)
+    let fetches = !isFinal && mayFetch(after: lease)
     if fetches { params["next"] = .object(request(for: 1)) }
     let requestedAt = ContinuousClock.now
     let response: JSON
@@ -209,20 +254,6 @@ actor RemoteWorker {
       response = try await node.client.call("work.finish", .object(params))
     }
     if fetches { begin(response, requestedAt: requestedAt) }
-    logger.info("job ended", metadata: ["job": "\(lease.job)", "outcome": outcome.isSuccess ? "completed" : "failed"])
-  }
-}
-
-extension WorkOutcome {
-  /// The outcome as parameters of `work.finish`.
-  fileprivate var members: JSONObject {
-    var members: JSONObject =
-      switch result {
-      case .success(let text): ["success": .string(text)]
-      case .error(let text): ["error": .string(text)]
-      }
-    if let exitStatus { members["exit_status"] = .int(exitStatus) }
-    if let cause { members["cause"] = .string(cause.rawValue) }
-    return members
+    logEnd(of: lease.job, isSuccess: outcome.isSuccess)
   }
 }

@@ -114,6 +114,7 @@ export const access = {
   "work.renew": {scopes: ["worker", "user"]},
   "work.output": {scopes: ["worker", "user"]},
   "work.finish": {scopes: ["worker", "user"]},
+  "work.exchange": {scopes: ["worker", "user"]},
   "work.release": {scopes: ["worker", "user"]},
   "config.apply": {scopes: ["user", "register"]},
   "config.export": {scopes: ["user", "read"], open: true},

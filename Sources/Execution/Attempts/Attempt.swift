@@ -34,6 +34,8 @@ package final class Attempt: @unchecked Sendable {
   let resources: NodeResources?
   var state = State.preparing
   var launch: Launch?
+  /// When its start was on disk and its turn had come.
+  var begunAt: ContinuousClock.Instant?
   /// Reports the attempt in place of its own task, which waits for a hung disk.
   var release: Task<Void, Never>?
   /// Set once it was told to stop, which also ends the transfer of its files.

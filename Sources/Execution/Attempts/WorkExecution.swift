@@ -62,7 +62,7 @@ public actor WorkExecution {
   func run(_ attempt: Attempt, from source: any WorkSource) async {
     if let launch = attempt.launch { return await resume(attempt, launch, for: source) }
     guard case .process(let executor)? = executors[attempt.executor] else {
-      guard var assignment = await source.fetch() else { return }
+      guard var assignment = await assignment(of: attempt, from: source) else { return }
       let refusal = loadSecrets(of: &assignment, attempt)
       return await finish(attempt, refusal ?? reportWithoutProcess(attempt, assignment), to: source)
     }
@@ -74,7 +74,7 @@ public actor WorkExecution {
       }
       return (group: group, script: script)
     }
-    guard var assignment = await source.fetch() else {
+    guard var assignment = await assignment(of: attempt, from: source) else {
       return await workspace.remove(try? await making.value.group.get())
     }
     let tree = assignment.job.codeTree
@@ -143,6 +143,20 @@ public actor WorkExecution {
     async let removal: Void = { [group] in await workspace.remove(group) }()
     await finish(attempt, report, to: source)
     await removal
+  }
+
+  /// Returns an attempt's job once it may begin; `nil` if it is not to run after all.
+  private func assignment(of attempt: Attempt, from source: any WorkSource) async -> Assignment? {
+    guard let assignment = await source.fetch() else {
+      source.place?.leave()
+      return nil
+    }
+    if let place = source.place, await !place.awaitTurn() {
+      await finish(attempt, AttemptReport(.released), to: source)
+      return nil
+    }
+    attempt.begunAt = .now
+    return assignment
   }
 
   /// A node without the current release takes no further job. It does take others after a step of an earlier one, so
@@ -218,7 +232,10 @@ public actor WorkExecution {
   private func finish(_ attempt: Attempt, _ report: AttemptReport, to source: any WorkSource) async {
     unlaunched[ObjectIdentifier(attempt)] = nil
     attempt.state = .exited(attempt.process)
-    if let release = attempt.release { await release.value } else { try? await source.finish(report) }
+    if let release = attempt.release { return await release.value }
+    var report = report
+    report.duration = attempt.begunAt?.duration(to: .now)
+    if await source.place?.finish(report) != true { try? await source.finish(report) }
   }
 
   /// Gives back the jobs that wait for their workspaces, without counting the attempt. Their tasks cannot be
@@ -226,6 +243,7 @@ public actor WorkExecution {
   package func releaseUnlaunched(_ reason: String) {
     for (attempt, source) in exchange(&unlaunched, with: [:]).values {
       attempt.stop(reason)
+      source.place?.leave()
       attempt.release = Task(executorPreference: loop) {
         try? await source.finish(AttemptReport(.released, summary: attempt.stopReason))
       }

@@ -64,6 +64,7 @@ package actor WorkLoop {
     _ job: Job, by lease: WorkLease, lasting length: Duration, requestedAt: ContinuousClock.Instant,
     from source: any WorkSource, holding resources: NodeResources? = nil
   ) async {
+    defer { source.place?.leave() }
     let first = Term(length: length, requestedAt: requestedAt, poll: source.pollsForStops ? nextPoll : nil)
     terms[lease] = first
     // A job that a restart in place has kept is running already, and must be reported in any case.
@@ -77,6 +78,7 @@ package actor WorkLoop {
     if isKept || declinedAt == nil && term.lapsedAt == nil && !isFenced && requestedAt >= fenceEnd ?? requestedAt {
       await execution.run(job, by: lease, until: term.guardDeadline, from: retrying, holding: resources)
     } else {
+      source.place?.leave()
       try? await retrying.finish(AttemptReport(.released))
     }
     terms[lease] = nil
@@ -245,6 +247,7 @@ package actor WorkLoop {
 
     func fetch() async -> Assignment? { await base.fetch() }
     func expectedJob() async -> Job? { job }
+    var place: AttemptWindow.Place? { base.place }
     var lapseReason: String { base.lapseReason }
     func noteLaunch(after time: Duration) { base.noteLaunch(after: time) }
 

@@ -6,6 +6,8 @@ package protocol WorkSource: Sendable {
   func fetch() async -> Assignment?
   /// The job that `fetch` is likely to return, if that is cheap to find out before the start is on disk.
   func expectedJob() async -> Job?
+  /// Set if the attempt shares its slot or its report with others.
+  var place: AttemptWindow.Place? { get }
   /// Extends the lease.
   func renew(within time: Duration) async throws(WorkSourceError) -> RenewalState
   /// Whether a stop request arrives only as the response to a renewal.
@@ -28,6 +30,7 @@ package protocol WorkSource: Sendable {
 
 extension WorkSource {
   package func expectedJob() async -> Job? { nil }
+  package var place: AttemptWindow.Place? { nil }
   package var pollsForStops: Bool { false }
   package var lapseReason: String { "its lease is over" }
   package func freeSlot() async {}

@@ -133,7 +133,7 @@ extension JobEvent {
   public init?(_ step: JobTransition, attempt: Int, at node: NodeName, by who: String = "") {
     switch step {
     case .enqueue(let at, _): self.init(.queued, at: at, node: node, attempt: attempt, who: who)
-    case .start(let at, let lease):
+    case .start(let at, let lease, _):
       let reason =
         lease.map { $0.peer == nil ? MessageText.workerPrefix + $0.worker.rawValue : "leased from node \(node)" }
         ?? ""

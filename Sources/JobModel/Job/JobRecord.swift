@@ -141,7 +141,7 @@ public struct JobRecord: Hashable, Sendable {
     get { storage.fields.attempt }
     set { fields.attempt = newValue }
   }
-  /// The attempts that were ended by the planned stop of a node or worker.
+  /// The attempts that were ended by the planned stop of a node or worker, or lost with their window.
   package var interruptions: Int {
     get { storage.fields.interruptions }
     set { if newValue != interruptions { fields.interruptions = newValue } }

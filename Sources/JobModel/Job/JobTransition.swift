@@ -5,8 +5,9 @@ public indirect enum JobTransition: Hashable, Sendable {
   /// `created → queued`, at the end of the queue. `generation` is a number that grows when the queue changes owner; it
   /// becomes the upper bits of the job's position (`QueuePosition`).
   case enqueue(at: Timestamp, generation: UInt64 = 0)
-  /// `queued → running`, one attempt more; by a remote worker if there is a lease.
-  case start(at: Timestamp, lease: JobLease? = nil)
+  /// `queued → running`, one attempt more; by a remote worker if there is a lease. In a window, a first attempt
+  /// counts only once its end is reported (`JobRecord.isInWindow`).
+  case start(at: Timestamp, lease: JobLease? = nil, window: LeaseWindow? = nil)
   /// Still `running`; the child now exists.
   case spawned(ProcessIdentity, at: Timestamp)
   /// `running → queued`: its node or its remote worker was lost.
@@ -39,7 +40,8 @@ public indirect enum JobTransition: Hashable, Sendable {
     case .enqueue(let at, _) where record.status == .created:
       next.status = .queued
       next.updatedAt = at
-    case .start(let at, let lease) where record.status == .queued:
+    case .start(let at, let lease, let window) where record.status == .queued:
+      if window != nil, record.attempt == 0 { next.interruptions = 1 }
       next.status = .running
       next.attempt += 1
       next.notBefore = nil
@@ -53,13 +55,15 @@ public indirect enum JobTransition: Hashable, Sendable {
       .interrupt(let at) where record.status == .running:
       next.status = .queued
       if case .putBack = self { next.attempt -= 1 }
-      if case .interrupt = self { next.interruptions += 1 }
+      if case .putBack = self, record.isInWindow { next.interruptions -= 1 }
+      if case .interrupt = self, !record.isInWindow { next.interruptions += 1 }
       next.startedAt = nil
       next.process = .none
       next.lease = .none
       next.updatedAt = at
     case .retryAfterBackoff(_, let notBefore, let at) where record.status == .running:
       next.status = .queued
+      if record.isInWindow { next.interruptions -= 1 }
       next.notBefore = notBefore
       next.startedAt = nil
       next.process = .none
@@ -81,6 +85,7 @@ public indirect enum JobTransition: Hashable, Sendable {
       next.updatedAt = at
     case .finish(let status, let result, _, let at) where !record.status.isFinal:
       precondition(status.isFinal, "finish was given a status that is not final")
+      if record.isInWindow { next.interruptions -= 1 }
       next.status = status
       next.result = result
       next.completedAt = at

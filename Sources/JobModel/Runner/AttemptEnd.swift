@@ -52,6 +52,8 @@ package struct AttemptReport: Sendable {
   /// Whether the output was too large to keep in memory, so that the pieces are its only copy.
   package var isStreamed = false
   package var usage: ResourceUsage?
+  /// How long the job had its slot, if the executing side says so.
+  package var duration: Duration?
 
   package init(
     _ end: AttemptEnd, summary: String? = nil, output: JobOutput? = nil, obstacle: Obstacle? = nil,

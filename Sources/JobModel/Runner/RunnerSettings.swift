@@ -83,7 +83,8 @@ public struct RunnerSettings: Hashable, Sendable {
     of record: JobRecord, after end: RetryCondition, advice: FailureAdvice? = nil, fraction: Double, at now: Timestamp
   ) -> Timestamp? {
     let policy = retryPolicy(of: record.job).following(advice, after: end)
-    guard let pause = policy.pause(after: end, attempt: record.countedAttempts, fraction: fraction) else { return nil }
+    let count = record.countedAttempts + (record.isInWindow ? 1 : 0)
+    guard let pause = policy.pause(after: end, attempt: count, fraction: fraction) else { return nil }
     let next = now + pause
     // No attempt may start after the job's deadline.
     if let limit = record.job.options?.startBefore, limit <= next { return nil }

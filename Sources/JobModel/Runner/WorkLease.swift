@@ -165,7 +165,9 @@ public struct WorkRequest: Hashable, Sendable {
   package var features: JobFeatures = []
   /// Set if the worker is a service of a cluster's node, which spools its results and takes it along in a crash.
   package var host: NodeRun?
-  /// The maximum number of jobs to lease, at least 1.
+  /// The most jobs that the worker takes for one slot. It is not part of the wire encoding, which is older.
+  package var window = 1
+  /// The number of slots to fill, at least 1.
   public var limit = 1
   /// How long to wait for the first job, in milliseconds.
   public var waitMilliseconds = 0

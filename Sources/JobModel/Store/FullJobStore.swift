@@ -9,6 +9,10 @@ package protocol FullJobStore: AtomicJobStore, JobSurveyStore, PagedOutputStore,
     _ id: JobID, _ step: JobTransition, ending: EndDetails?, accepted: (@Sendable () -> Void)?
   ) async throws(JobStoreError) -> JobRecord
 
+  /// Applies steps in order, so that they can share a commit. Each succeeds or fails by itself.
+  /// - Parameter accepted: as for a single step, with its index.
+  func transition(all steps: [JobStep], accepted: (@Sendable (Int) -> Void)?) async -> [StepResult]
+
   /// Why the database is down for all nodes. Work waits for it. An embedded store has no such outage.
   func outage() async -> String?
   /// Why this node's own disk refuses the store's writes. With a shared store, the leases tell who can write.

@@ -221,6 +221,8 @@ public struct WaitingJob: Hashable, Sendable {
   public let timing: Rare<JobTiming>
   /// The `caller_id` that the job was submitted with.
   public let callerID: String
+  /// Whether the job may start only once, or has started before. It then shares no window.
+  package var runsAlone = false
 
   /// Creates an entry; by default, without scheduling constraints.
   public init(

@@ -1,6 +1,18 @@
 import EventLoop
 import Logging
 
+/// The end of an attempt, between its verdict and its commit.
+struct DecidedEnd: Sendable {
+  /// The job as the attempt started it.
+  let record: JobRecord
+  let report: AttemptReport
+  let cause: EndCause?
+  var step: JobStep
+  /// Whether the job returns to this backlog.
+  var returns = false
+  var reason: String?
+}
+
 /// Writes the starts and ends of attempts to the store, and counts and logs them.
 final class AttemptRecorder: Sendable {
   private let store: any FullJobStore
@@ -13,45 +25,45 @@ final class AttemptRecorder: Sendable {
     self.logger = logger
   }
 
-  /// Marks a dequeued job as running.
-  /// - Parameter lease: `nil` if this node executes it.
-  func start(_ id: JobID, by lease: JobLease?, _ details: EndDetails?) async throws(NotExecuted) -> JobRecord {
-    do {
-      let record = try await store.transition(id, .start(at: .now, lease: lease), ending: details)
-      measurements.started(record)
-      return record
-    } catch .unavailable(let reason, let milliseconds) {
-      throw .waits(.store, reason: reason, pause: .milliseconds(milliseconds))
-    } catch .wrongState(_, .running) {
-      throw .runsElsewhere
-    } catch {
-      throw .gone
+  /// Marks dequeued jobs as running.
+  func start(_ steps: [JobStep]) async -> [Result<JobRecord, NotExecuted>] {
+    await store.transition(all: steps, accepted: nil).map { result in
+      switch result {
+      case .success(let record):
+        measurements.started(record)
+        return .success(record)
+      case .failure(.unavailable(let reason, let milliseconds)):
+        return .failure(.waits(.store, reason: reason, pause: .milliseconds(milliseconds)))
+      case .failure(.wrongState(_, .running)): return .failure(.runsElsewhere)
+      case .failure: return .failure(.gone)
+      }
     }
   }
 
-  /// Ends an attempt.
-  /// - Parameter accepted: called once the store has queued the step. The store writes in order, so a start that
-  ///   follows is committed with this end or after it.
-  /// - Returns: the committed record; `nil` if the store refused the step.
-  func end(
-    _ record: JobRecord, by step: JobTransition, _ ending: EndDetails?, reason: String?,
-    accepted: (@Sendable () -> Void)?
-  ) async -> JobRecord? {
-    let id = record.job.id
-    do {
-      let written = try await store.transition(id, step, ending: ending, accepted: accepted)
-      if !step.isEnd { logRequeue(of: record, notBefore: written.notBefore, reason: reason ?? "") }
-      return written
-    } catch .fenced {
-      logger.warning("another node has taken over a job", metadata: ["job": "\(id)"])
-    } catch .wrongState(_, let status) where status.isFinal {
+  /// Ends attempts.
+  /// - Parameter accepted: called once the store has queued the step at an index. The store writes in order, so a start
+  ///   that follows is committed with this end or after it.
+  /// - Returns: the committed records; `nil` where the store refused the step.
+  func end(_ ends: [DecidedEnd], accepted: @escaping @Sendable (Int) -> Void) async -> [JobRecord?] {
+    zip(ends, await store.transition(all: ends.map(\.step), accepted: accepted)).map { end, result in
+      let (id, isFinal) = (end.step.id, end.step.transition.isEnd)
+      switch result {
+      case .success(let written):
+        // The jobs behind a slow one return as a matter of routine.
+        if !isFinal, !end.record.isInWindow || end.report.end != .released {
+          logRequeue(of: end.record, notBefore: written.notBefore, reason: end.reason ?? "")
+        }
+        return written
+      case .failure(.fenced): logger.warning("another node has taken over a job", metadata: ["job": "\(id)"])
       // A client has stopped the job meanwhile.
-    } catch {
-      logger.log(
-        level: step.isEnd && record.lease == nil ? .error : .warning, "cannot record a job's end",
-        metadata: ["job": "\(id)", "error": "\(error)"])
+      case .failure(.wrongState(_, let status)) where status.isFinal: break
+      case .failure(let error):
+        logger.log(
+          level: isFinal && end.record.lease == nil ? .error : .warning, "cannot record a job's end",
+          metadata: ["job": "\(id)", "error": "\(error)"])
+      }
+      return nil
     }
-    return nil
   }
 
   private func logRequeue(of record: JobRecord, notBefore: Timestamp?, reason: String) {

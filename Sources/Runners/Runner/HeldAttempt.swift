@@ -21,6 +21,7 @@ package struct HeldAttempt {
     case leased(LeasedWork)
   }
 
+  package var ticket: Backlog.Ticket
   package var phase = Phase.starting
   var site = Site.fetched
   private(set) var stop: AttemptStop?
@@ -28,6 +29,8 @@ package struct HeldAttempt {
   var slot: Slot?
   /// For the calls that stop it: whether this attempt has ended the job in the store.
   var outcome: Promise<Bool>?
+
+  init(_ ticket: Backlog.Ticket) { self.ticket = ticket }
 
   var local: Attempt? { if case .local(let attempt, _) = site { attempt } else { nil } }
   package var lease: LeasedWork? { if case .leased(let work) = site { work } else { nil } }

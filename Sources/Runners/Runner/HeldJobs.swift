@@ -62,6 +62,13 @@ package actor HeldJobs {
   /// Returns the jobs held by runners of this name, including replaced instances.
   package func jobs(of name: RunnerName) -> Set<JobID> { byRunner[name] ?? [] }
 
+  /// Like `jobs(of:)`, with only one job for each window.
+  package func slotHolders(of name: RunnerName) -> Set<JobID> {
+    let ids = jobs(of: name)
+    let instances = Dictionary(ids.map { (ObjectIdentifier(holders[$0]!.runner), holders[$0]!.runner) }) { $1 }
+    return ids.subtracting(instances.values.flatMap { $0.assumeIsolated { $0.slotSharers } })
+  }
+
   /// Returns the jobs of this runner that runners of other names hold.
   package func jobs(lentBy name: RunnerName) -> Set<JobID> { byLender[name] ?? [] }
 

@@ -7,8 +7,13 @@ package actor LeasedWork {
   private let lifecycle: NodeLifecycle
   private let maxOutputBytes: Int
   package nonisolated let lease: JobLease
-  private let job: JobID
+  nonisolated let job: JobID
   private let attempt: Int
+  /// The job's effective timeout.
+  nonisolated let timeoutSeconds: Double
+  private let heldSince = ContinuousClock.now
+  /// Called once, on the loop, when the lease has ended or is detached.
+  private var onEnd: (@Sendable (LeasedWork) -> Void)?
   /// The state machine of the lease; unrelated to a queue being on hold.
   private var hold: LeaseHold
   private var output = UploadedOutput()
@@ -36,10 +41,11 @@ package actor LeasedWork {
   }
 
   init(
-    _ lease: JobLease, of job: JobID, attempt: Int, timeLeft: Duration? = nil, isResumed: Bool = false,
+    _ lease: JobLease, of job: JobID, attempt: Int, timeoutSeconds: Double = 0, timeLeft: Duration? = nil, isResumed: Bool = false,
     store: any FullJobStore, maxOutputBytes: Int, copy: UploadCopy? = nil, lifecycle: NodeLifecycle = NodeLifecycle(),
-    on loop: EventLoop
+    on loop: EventLoop, onEnd: @escaping @Sendable (LeasedWork) -> Void = { _ in }
   ) {
+    (self.timeoutSeconds, self.onEnd) = (timeoutSeconds, onEnd)
     (self.copy, self.isResumed, self.lifecycle) = (copy, isResumed, lifecycle)
     self.lease = lease
     self.store = store
@@ -47,7 +53,7 @@ package actor LeasedWork {
     self.loop = loop
     self.job = job
     self.attempt = attempt
-    hold = LeaseHold(lease, at: .now, timeLeft: timeLeft, isResumed: isResumed, isShared: store.asShared != nil)
+    hold = LeaseHold(lease, at: heldSince, timeLeft: timeLeft, isResumed: isResumed, isShared: store.asShared != nil)
     changes = Waiters(on: loop)
     outputSignal = ChangeSignal(on: loop)
   }
@@ -57,18 +63,47 @@ package actor LeasedWork {
   /// A timer that is this late shows that this process was paused.
   private static var stallTime: Duration { .seconds(2) }
 
-  /// Waits until the lease has ended or is detached.
-  func ended() async -> LeaseHold {
+  /// Lets the lease expire unless it is renewed. Returns once it has ended or is detached.
+  func watch() async {
+    allowForStall()
     while true {
       if hold.ending == nil, hold.end <= .now { await outlastOutage() }
       hold.elapse(at: .now)
-      if hold.ending != nil { return hold }
+      if hold.ending != nil { return announceEnd() }
       if hold.end <= .now, hold.recorded != .revoked {
         await revoke()
         continue
       }
       await changes.waitUnlessCancelled(while: { hold.ending == nil }, atMost: hold.end - .now)
-      if hold.end + Self.stallTime < .now { hold.resume(at: .now) }
+      allowForStall()
+    }
+  }
+
+  private func allowForStall() { if hold.end + Self.stallTime < .now { hold.resume(at: .now) } }
+
+  private func announceEnd() {
+    guard hold.ending != nil, let onEnd = onEnd.take() else { return }
+    onEnd(self)
+    changes.resumeAll()
+  }
+
+  /// Returns how the attempt has ended, as its owner sees it; `nil` if it is left to the next owner.
+  func finalReport(at node: NodeName) -> AttemptReport? {
+    guard var final = hold.report(report, timeoutSeconds: timeoutSeconds) else { return nil }
+    if final.end == .expired, hold.awaitsContact {
+      final.doubt = "its \(lease.role) \(lease.worker) did not report after node \(node) returned or took over"
+    } else if final.end == .fenced, isResumed, report?.summary == nil {
+      final.summary = final.summary.map { "\($0), which node \(node) resumed after a restart or takeover" }
+    }
+    if final.duration == nil, !isResumed { final.duration = heldSince.duration(to: .now) }
+    return final
+  }
+
+  var outcome: LeaseOutcome {
+    switch report?.end ?? .expired {
+    case .finished, .aborted: .finished
+    case .released, .interrupted: .released
+    case .fenced, .expired, .detached: .expired
     }
   }
 
@@ -105,7 +140,7 @@ package actor LeasedWork {
   /// Ends the lease without a report: as `detached`, or as `expired` if its holder is certainly gone.
   package func end(_ ending: AttemptEnd) {
     hold.end(by: ending)
-    changes.resumeAll()
+    announceEnd()
   }
 
   func noteAccepted() {
@@ -182,25 +217,21 @@ package actor LeasedWork {
     nextPiece.coversStore = true
   }
 
-  /// Ends the lease and waits until the resulting transition is on disk.
-  /// - Parameter meanwhile: runs once the job's slot is free, if it was this call that ended the lease.
+  /// Ends the lease with its worker's report, which the runner then records.
   /// - Returns: whether it was this call that ended it.
-  package func close(_ lease: WorkLease, with report: AttemptReport, meanwhile: (@Sendable () async -> Void)? = nil)
-    async
-    -> Bool
-  {
-    guard hold.lease.number == lease.number else { return false }
+  @discardableResult
+  package func close(_ lease: WorkLease, with report: AttemptReport) -> Bool {
     let isFirst = hold.close(lease.number, by: report.end, at: .now)
     if isFirst { self.report = report }
-    changes.resumeAll()
-    if isFirst, let meanwhile, await changes.waitUnlessCancelled(while: { stage == .held }) { await meanwhile() }
-    await changes.waitUnlessCancelled(while: { stage <= .accepted })
+    announceEnd()
     return isFirst
   }
 
-  func close(_ lease: WorkLease, by ending: AttemptEnd) async -> Bool {
-    await close(lease, with: AttemptReport(ending))
-  }
+  /// Waits until the job's slot is free. Call it only once the lease has ended.
+  package func waitUntilAccepted() async { await changes.waitUnlessCancelled(while: { stage == .held }) }
+
+  /// Likewise until the end is on disk, or will not be written.
+  package func waitUntilSettled() async { await changes.waitUnlessCancelled(while: { stage <= .accepted }) }
 
   /// Whether the end of the attempt is on disk.
   package var isRecorded: Bool { stage == .recorded }

@@ -2,8 +2,10 @@
 final class LocalSource: WorkSource {
   private let runner: Runner
   private let ticket: Backlog.Ticket
+  let place: AttemptWindow.Place?
 
-  init(_ ticket: Backlog.Ticket, of runner: Runner) {
+  init(_ ticket: Backlog.Ticket, of runner: Runner, at place: AttemptWindow.Place?) {
+    self.place = place
     self.runner = runner
     self.ticket = ticket
   }

@@ -2,7 +2,7 @@ import Cluster
 import EventLoop
 import Logging
 
-// The steps of every attempt, wherever it is executed: `take`, `recordStart`, `recordEnd` and `conclude`.
+// The steps of every attempt, wherever it is executed: `take`, `recordStarts`, `recordEnds` and `conclude`.
 
 extension Runner {
   package nonisolated func handle(_ event: QueueEvent) {
@@ -15,31 +15,48 @@ extension Runner {
   }
 
   /// Holds a job that has left the backlog, so that a stop request finds it.
-  func take(_ ticket: Backlog.Ticket, _ attempt: HeldAttempt = HeldAttempt()) {
-    running[ticket.id] = attempt
+  func take(_ ticket: Backlog.Ticket, _ attempt: HeldAttempt? = nil) {
+    running[ticket.id] = attempt ?? HeldAttempt(ticket)
     updateStopState()
     held.assumeIsolated { $0.add(ticket.id, of: ticket.runner, self) }
   }
 
-  /// Marks a job as running in the store, or concludes the attempt if the store refuses.
-  func recordStart(_ ticket: Backlog.Ticket, by lease: JobLease?, _ details: EndDetails? = nil) async -> JobRecord? {
-    do throws(NotExecuted) {
-      let record = try await recorder.start(ticket.id, by: lease, details)
-      await queue.waitUntilCounted(ticket.id)
-      if let obstacle = await obstacleAfterStart() {
-        await putBack(ticket.id, obstacle)
-        await withdraw(ticket)
-        return nil
+  /// What the store records about a job that leaves the backlog.
+  struct PlannedStart {
+    let ticket: Backlog.Ticket
+    /// `nil` if this node executes it.
+    let lease: JobLease?
+    var details: EndDetails?
+  }
+
+  /// Marks jobs as running in the store, and concludes the attempts that it refuses.
+  func recordStarts(_ starts: [PlannedStart]) async -> [JobRecord?] {
+    let now = Timestamp.now
+    let results = await recorder.start(
+      starts.map { JobStep($0.ticket.id, .start(at: now, lease: $0.lease, window: $0.ticket.window), ending: $0.details) })
+    var written: [Backlog.Ticket] = []
+    for (start, result) in zip(starts, results) {
+      guard case .failure(let error) = result else {
+        written.append(start.ticket)
+        continue
       }
-      running[ticket.id]?.phase = .running(record)
-      // A transfer of this runner's backlog may be waiting for this start to be stored.
-      observer?()
-      return record.job.rules.always ? await dependencies.runOutcomes.informing(record) : record
-    } catch {
-      running[ticket.id]?.phase = .notExecuted(error)
-      await withdraw(ticket)
-      return nil
+      running[start.ticket.id]?.phase = .notExecuted(error)
+      await withdraw(start.ticket)
     }
+    for ticket in written where ticket.window == nil { await queue.waitUntilCounted(ticket.id) }
+    if !written.isEmpty, let obstacle = await obstacleAfterStart() {
+      _ = await written.concurrentMap(on: loop) { await self.putBack($0.id, obstacle) }
+      for ticket in written { await withdraw(ticket) }
+      return starts.map { _ in nil }
+    }
+    var records = results.map { try? $0.get() }
+    for case let record? in records { running[record.job.id]?.phase = .running(record) }
+    // A transfer of this runner's backlog may be waiting for these starts to be stored.
+    observer?()
+    for case (let index, let record?) in records.enumerated() where record.job.rules.always {
+      records[index] = await dependencies.runOutcomes.informing(record)
+    }
+    return records
   }
 
   /// Writing a start can take as long as an outage, during which the runner may have been paused.
@@ -56,52 +73,77 @@ extension Runner {
     await conclude(ticket)
   }
 
-  /// Finishes, retries or requeues a job. Its history names whoever stopped it.
-  /// - Returns: whether the step is on disk.
-  @discardableResult
-  func recordEnd(of id: JobID, _ reported: AttemptReport) async -> Bool {
-    let report = reported.startFault == nil && reported.advice == nil ? reported : diverting(id, reported)
-    guard case .running(let record)? = running[id]?.phase,
-      let verdict = report.verdict(
-        for: record, settings, stop: running[id]?.stop, fraction: .random(in: 0..<1), at: store.time.now)
-    else { return false }
-    let step = verdict.step
-    let ending = EndDetails(verdict.cause, usage: report.usage, reason: verdict.reason, isOfAttempt: step.isEnd)
-    running[id]?.phase = .ending
-    // The holder of a lease repeats its report, and a job that a client has stopped needs no result.
-    var isLost = record.lease == nil && running[id]?.mustFail == false
+  /// Finishes, retries or requeues jobs. The history of each names whoever stopped it.
+  /// - Returns: for each, whether the step is on disk.
+  func recordEnds(_ reports: [(id: JobID, report: AttemptReport)]) async -> [Bool] {
+    var decided: [(index: Int, end: DecidedEnd, isPrecious: Bool)] = []
+    for (index, (id, report)) in reports.enumerated() {
+      guard let end = decide(id, report) else { continue }
+      // The holder of a lease repeats its report, and a job that a client has stopped needs no result.
+      decided.append((index, end, end.record.lease == nil && running[id]?.mustFail == false))
+    }
+    var ready: [(index: Int, end: DecidedEnd)] = []
+    for (index, end, _) in decided {
+      let (id, step) = (end.step.id, end.step.transition)
+      await execution.detours.noteEnd(of: end.record, on: self, end.report, step)
+      if !step.isEnd, !end.report.unstored.isEmpty { await keepThroughOutage(end.report.unstored, of: end.record) }
+      if case .fenced? = running[id]?.stop, await isTakenOver(end.record) { continue }
+      ready.append((index, end))
+    }
+    ready = ready.compactMap { index, end in completed(end).map { (index, $0) } }
+    let ends = ready.map(\.end)
+    let written = await recorder.end(ends) { [self] index in
+      // A job that returns to this backlog keeps its slot, so that later jobs do not start before it is requeued.
+      if !ends[index].returns { assumeIsolated { $0.noteAccepted(ends[index].step.transition, of: ends[index].step.id) } }
+    }
+    var recorded = reports.map { _ in false }
+    for case (let (index, end), let record?) in zip(ready, written) {
+      recorded[index] = true
+      noteWritten(end, as: record)
+    }
     // The outbox keeps the result for the next run of a node that stops.
-    defer {
-      if isLost, lifecycle.phase != .stopping || execution.outbox == nil {
-        logger.logDiscardedResult(of: id, report.end)
-      }
+    guard lifecycle.phase != .stopping || execution.outbox == nil else { return recorded }
+    for (index, end, isPrecious) in decided where isPrecious && !recorded[index] {
+      logger.logDiscardedResult(of: end.step.id, end.report.end)
     }
-    await execution.detours.noteEnd(of: record, on: self, report, step)
-    if !step.isEnd, !report.unstored.isEmpty { await keepThroughOutage(report.unstored, of: record) }
-    if case .fenced? = running[id]?.stop, await isTakenOver(record) { return false }
-    guard let attempt = running[id], !isSuperseded(id) else { return false }
-    // A job that returns to this backlog keeps its slot, so that later jobs do not start before it is requeued.
-    let returns = !step.isEnd && attempt.stop == nil
-    let reason = report.summary ?? attempt.stop?.reason
-    var accepted: (@Sendable () -> Void)?
-    if !returns { accepted = { [self] in assumeIsolated { $0.noteAccepted(step, of: id) } } }
-    let written = await ClusterSystem.$origin.withValue(attempt.stoppedBy ?? ClusterSystem.origin) {
-      await self.recorder.end(record, by: step, ending, reason: reason, accepted: accepted)
-    }
-    guard let written else { return false }
-    isLost = false
-    if step.isEnd {
-      if written.status == .completed, let leftovers = report.leftovers {
-        execution.leftoverRuns.add(leftovers, of: record.job)
+    return recorded
+  }
+
+  /// Judges an attempt, which can no longer be stopped afterwards.
+  private func decide(_ id: JobID, _ reported: AttemptReport) -> DecidedEnd? {
+    let report = reported.startFault == nil && reported.advice == nil ? reported : diverting(id, reported)
+    guard let attempt = running[id], case .running(let record) = attempt.phase,
+      let verdict = report.verdict(
+        for: record, settings, stop: attempt.stop, fraction: .random(in: 0..<1), at: store.time.now)
+    else { return nil }
+    running[id]?.phase = .ending
+    noteForWindows(report, of: record.job)
+    let ending = EndDetails(verdict.cause, usage: report.usage, reason: verdict.reason, isOfAttempt: verdict.step.isEnd)
+    return DecidedEnd(record: record, report: report, cause: verdict.cause, step: JobStep(id, verdict.step, ending: ending))
+  }
+
+  /// Adds what depends on the moment of the write. Returns `nil` if this runner must not write it any more.
+  private func completed(_ decided: DecidedEnd) -> DecidedEnd? {
+    guard let attempt = running[decided.step.id], !isSuperseded(decided.step.id) else { return nil }
+    var end = decided
+    end.returns = !end.step.transition.isEnd && attempt.stop == nil
+    end.reason = end.report.summary ?? attempt.stop?.reason
+    if let key = attempt.stoppedBy { end.step.who = key }
+    return end
+  }
+
+  private func noteWritten(_ end: DecidedEnd, as written: JobRecord) {
+    if end.step.transition.isEnd {
+      if written.status == .completed, let leftovers = end.report.leftovers {
+        execution.leftoverRuns.add(leftovers, of: end.record.job)
       }
       noteEnd(
-        of: written, verdict.cause, exitStatus: report.end.exitStatus,
-        reason: written.status == .completed ? nil : reason)
-    } else if returns, let ticket = Backlog.Ticket(written) {
+        of: written, end.cause, exitStatus: end.report.end.exitStatus,
+        reason: written.status == .completed ? nil : end.reason)
+    } else if end.returns, let ticket = Backlog.Ticket(written) {
       // Its dependencies were met before the first attempt, and may have been deleted since.
-      running[id]?.phase = .requeued(ticket.withoutDependencies)
+      running[end.step.id]?.phase = .requeued(ticket.withoutDependencies)
     }
-    return true
   }
 
   private func noteAccepted(_ end: JobTransition, of id: JobID) {
@@ -140,6 +182,7 @@ extension Runner {
   func conclude(_ ticket: Backlog.Ticket, isRecorded: Bool = false) async {
     let id = ticket.id
     guard let attempt = running.removeValue(forKey: id) else { return }
+    if running.isEmpty { forgetUnwatchedLeases() }
     if case .requeued(let next) = attempt.phase { await queue.enqueueNextAttempt(next) }
     // Wake output readers so that they see the final state, which is on disk by now.
     attempt.local?.process?.outputSignal.signal()

@@ -1,8 +1,8 @@
 import EventLoop
 import Logging
 
-// The owner's side of the attempts that peers and remote workers execute. Each has a task that waits until its outcome
-// is reported or its lease expires.
+// The owner's side of the attempts that peers and remote workers execute. They start and end in lists. Only one that
+// lasts gets a task of its own, which lets its lease expire.
 
 extension Runner {
   /// Leases jobs to a remote worker and records them as started. Returns an empty array on timeout.
@@ -25,42 +25,52 @@ extension Runner {
     guard let (tickets, hasWaited) = await queue.fetch(wanted, by: peer?.node, room: room, until: hangUp) else {
       throw .runnerNotFound(name)
     }
-    let granted =
-      tickets.count == 1
-      ? [await grant(tickets[0], to: request, peer)]
-      : await tickets.concurrentMap(on: loop) { await self.grant($0, to: request, peer) }
-    let leased = granted.compactMap(\.self)
+    let fetcher = Backlog.Fetcher(wanted, by: peer?.node, room: room)
+    let windows = tickets.flatMap { window(behind: $0, atMost: request.window, for: fetcher) }
+    let leased = windows.isEmpty ? [] : await grant(windows, to: request, peer)
     guard Task.isCancelled || hasWaited && hangUp?.hasHappened == true else { return leased }
     // The caller may never receive the response, so release the jobs.
-    _ = await leased.concurrentMap(on: loop) { await self.running[$0.lease.job]?.lease?.close($0.lease, by: .released) }
+    let works = leased.compactMap { job in running[job.lease.job]?.lease.map { ($0, job.lease) } }
+    for (work, lease) in works { await work.close(lease, with: AttemptReport(.released)) }
+    for (work, _) in works { await work.waitUntilSettled() }
     if Task.isCancelled { throw .store(.cancelled) }
     return []
   }
 
-  /// Returns `nil` if the job's start could not be recorded, or it was stopped meanwhile.
-  private func grant(_ ticket: Backlog.Ticket, to request: WorkRequest, _ peer: NodeRun?) async -> LeasedJob? {
-    let (worker, seconds) = (
-      request.worker, (peer ?? request.host) == nil ? settings.leaseSeconds : leaseSecondsOnNodes
-    )
-    let lease = peer.map { JobLease(seconds: seconds, peer: $0) } ?? JobLease(seconds: seconds, worker: worker)
-    // A remote worker gets its variables from the node that it calls, which knows whether it is a service.
-    let start =
-      peer == nil
-      ? await recordStart(ticket, by: lease).map { Start(record: $0, job: $0.job) }
-      : await recordStart(onNode: ticket, by: lease)
-    guard let start else { return nil }
-    let record = start.record
-    guard running[ticket.id]?.stop == nil else {
-      await finish(ticket.id, AttemptReport(.released))
-      await conclude(ticket)
-      return nil
+  /// Leaves out the jobs whose starts could not be recorded, or that were stopped meanwhile.
+  private func grant(_ tickets: [Backlog.Ticket], to request: WorkRequest, _ peer: NodeRun?) async -> [LeasedJob] {
+    let settings = settings
+    let seconds = (peer ?? request.host) == nil ? settings.leaseSeconds : leaseSecondsOnNodes
+    let leases = tickets.enumerated().map { index, ticket in
+      let number = ticket.window?.leaseNumber(index) ?? .random(in: 0...(.max))
+      return peer.map { JobLease(number: number, seconds: seconds, peer: $0) }
+        ?? JobLease(number: number, seconds: seconds, worker: request.worker)
     }
-    var leased = watchLease(ticket, record, lease, isResumed: false)
-    if let host = request.host, let work = running[ticket.id]?.lease { events.send(.leased(work, to: host)) }
-    if start.job !== record.job { leased = record.with(start.job).leased(timeoutSeconds: leased.job.timeoutSeconds) }
-    if peer == nil { leased = leased.withLastAttempt(settings.retryPolicy(of: record.job).maxAttempts ?? 1) }
-    await gate.started(queue, ticket.id)
-    return LeasedJob(record: leased, lease: token(lease, of: ticket.id), seconds: lease.seconds)
+    let planned = zip(tickets, leases).map { PlannedStart(ticket: $0, lease: $1) }
+    // A remote worker gets its variables from the node that it calls, which knows whether it is a service.
+    let starts =
+      peer == nil
+      ? await recordStarts(planned).map { $0.map { Start(record: $0, job: $0.job) } }
+      : await recordStarts(onNode: planned)
+    var (jobs, stopped): ([LeasedJob], [Backlog.Ticket]) = ([], [])
+    jobs.reserveCapacity(tickets.count)
+    for case (let index, let start?) in starts.enumerated() {
+      let (ticket, lease, record) = (tickets[index], leases[index], start.record)
+      guard running[ticket.id]?.stop == nil else {
+        stopped.append(ticket)
+        continue
+      }
+      let work = hold(lease, of: record, isResumed: false)
+      if let host = request.host { events.send(.leased(work, to: host)) }
+      let lastAttempt = peer == nil ? settings.retryPolicy(of: record.job).maxAttempts ?? 1 : nil
+      let leased = record.leased(as: start.job, timeoutSeconds: work.timeoutSeconds, limit: lastAttempt)
+      await gate.started(queue, ticket.id)
+      jobs.append(LeasedJob(record: leased, lease: token(lease, of: ticket.id), seconds: lease.seconds))
+    }
+    if stopped.isEmpty { return jobs }
+    _ = await recordEnds(stopped.map { ($0.id, AttemptReport(.released)) })
+    for ticket in stopped { await conclude(ticket) }
+    return jobs
   }
 
   /// The length of a lease for a peer or a node's worker service. It outlasts the node lease, which then alone decides
@@ -80,29 +90,43 @@ extension Runner {
   /// owner, and the report takes time to arrive.
   private static var reportingTime: Duration { .milliseconds(500) }
 
-  /// Starts the task that waits for the lease to end and then records how it ended.
-  /// - Returns: the job as its worker sees it.
+  /// Begins to time a lease whose job is recorded as started.
   @discardableResult
-  private func watchLease(_ ticket: Backlog.Ticket, _ stored: JobRecord, _ lease: JobLease, isResumed: Bool)
-    -> JobRecord
-  {
-    let record = stored.leased(timeoutSeconds: timeoutSeconds(of: stored.job))
-    var timeLeft = Duration.seconds(record.job.timeoutSeconds) + Self.reportingTime
+  private func hold(_ lease: JobLease, of record: JobRecord, isResumed: Bool) -> LeasedWork {
+    let timeout = timeoutSeconds(of: record.job)
+    var timeLeft = Duration.seconds(timeout) + Self.reportingTime
+    if record.isInWindow { timeLeft += LeaseWindow.longestTime }
     // Transfers do not count, and only the worker knows when they begin and end.
     if record.job.features.contains(.files) { timeLeft += execution.settings.uploadTime }
     if isResumed, let start = record.startedAt { timeLeft -= max(.zero, start.duration(to: store.time.now)) }
     // Unlike some workers, a node always enforces the timeout itself.
     let work = LeasedWork(
-      lease, of: ticket.id, attempt: record.attempt,
-      timeLeft: record.job.timeoutSeconds > 0 && lease.peer == nil ? timeLeft : nil, isResumed: isResumed,
-      store: store, maxOutputBytes: execution.settings.maxOutputBytes,
-      copy: UploadCopy(to: execution.settings.outputSink, of: record), lifecycle: lifecycle, on: loop)
-    running[ticket.id]?.site = .leased(work)
+      lease, of: record.job.id, attempt: record.attempt, timeoutSeconds: timeout,
+      timeLeft: timeout > 0 && lease.peer == nil ? timeLeft : nil, isResumed: isResumed, store: store,
+      maxOutputBytes: execution.settings.maxOutputBytes,
+      copy: execution.settings.outputSink.flatMap { UploadCopy(to: $0, of: record) }, lifecycle: lifecycle, on: loop
+    ) { [self] work in assumeIsolated { $0.noteEnded(work) } }
+    running[record.job.id]?.site = .leased(work)
     if let peer = lease.peer { events.send(.leased(work, to: peer)) }
-    Task(executorPreference: loop) {
-      await self.conclude(ticket, isRecorded: self.recordEnd(of: work, record, isResumed: isResumed))
+    unwatchedLeases.append(work)
+    watchAlarm.set(to: true, delay: { _ in Self.timeUntilWatched }, handler { $0.watchLastingLeases() })
+    return work
+  }
+
+  /// Well below the shortest lease.
+  private static var timeUntilWatched: Duration { .milliseconds(100) }
+
+  private func watchLastingLeases() {
+    for work in exchange(&unwatchedLeases, with: []) where !work.assumeIsolated({ $0.hasEnded }) {
+      Task(executorPreference: loop) { await work.watch() }
     }
-    return record
+  }
+
+  /// An alarm must not outlast the loop.
+  func forgetUnwatchedLeases() {
+    guard !unwatchedLeases.isEmpty else { return }
+    unwatchedLeases = []
+    watchAlarm.clear()
   }
 
   /// Resumes a lease granted by an earlier instance of this runner or by its former owner. The worker gets a full lease
@@ -113,7 +137,7 @@ extension Runner {
     take(ticket)
     running[ticket.id]?.phase = .running(record)
     await queue.resume(ticket, on: name)
-    watchLease(ticket, record, lease, isResumed: true)
+    hold(lease, of: record, isResumed: true)
     await repeatKeptStop(of: record)
     logger.info(
       "resumed the lease of a job that a \(lease.peer == nil ? "remote worker" : "node") fetched earlier",
@@ -122,40 +146,48 @@ extension Runner {
       ])
   }
 
-  private func recordEnd(of work: LeasedWork, _ record: JobRecord, isResumed: Bool) async -> Bool {
-    let hold = await work.ended()
-    let reported = await work.report
-    guard var report = hold.report(reported, timeoutSeconds: record.job.timeoutSeconds) else { return false }
-    let node = execution.settings.node
-    if report.end == .expired, hold.awaitsContact {
-      report.doubt =
-        "its \(hold.lease.role) \(hold.lease.worker) did not report after node \(node) returned or took over"
-    } else if report.end == .fenced, isResumed, reported?.summary == nil {
-      report.summary = report.summary.map { "\($0), which node \(node) resumed after a restart or takeover" }
+  /// The leases that end before the task runs are recorded as one list.
+  private func noteEnded(_ work: LeasedWork) {
+    endedLeases.append(work)
+    guard endedLeases.count == 1 else { return }
+    JobEvent.withoutCaller { _ = Task(executorPreference: loop) { await self.recordEndedLeases() } }
+  }
+
+  private func recordEndedLeases() async {
+    var (works, reports): ([(LeasedWork, Backlog.Ticket)], [(id: JobID, report: AttemptReport)]) = ([], [])
+    var detached: [Backlog.Ticket] = []
+    for work in exchange(&endedLeases, with: []) {
+      guard let ticket = running[work.job]?.ticket else { continue }
+      if let report = await work.finalReport(at: execution.settings.node) {
+        works.append((work, ticket))
+        reports.append((work.job, report))
+      } else {
+        detached.append(ticket)
+      }
     }
-    guard await recordEnd(of: record.job.id, report) else { return false }
-    if execution.settings.outputSink != nil { await work.copyReportedOutput() }
-    switch reported?.end ?? .expired {
-    case .finished, .aborted: measurements.leases.add(.finished)
-    case .released, .interrupted: measurements.leases.add(.released)
-    case .fenced, .expired, .detached: measurements.leases.add(.expired)
+    for ticket in detached { await conclude(ticket) }
+    guard !works.isEmpty else { return }
+    for ((work, ticket), isRecorded) in zip(works, await recordEnds(reports)) {
+      if isRecorded {
+        if execution.settings.outputSink != nil { await work.copyReportedOutput() }
+        measurements.leases.add(await work.outcome)
+      }
+      await conclude(ticket, isRecorded: isRecorded)
     }
-    return true
   }
 }
 
 extension JobRecord {
   /// Returns the record to send to a worker. It has the effective timeout, as workers do not know runner settings,
   /// and the trace context as a variable.
-  fileprivate func leased(timeoutSeconds: Double) -> JobRecord {
-    var environment = job.environment
-    if environment["TRACEPARENT"] == nil { environment["TRACEPARENT"] = job.options?.trace?.text }
-    return with(job.with(timeoutSeconds: timeoutSeconds, environment: environment))
-  }
-
-  /// Returns the record with the number of its last attempt as `max_attempts`, given how many attempts count.
-  fileprivate func withLastAttempt(_ limit: Int) -> JobRecord {
-    with(job.changingOptions { $0.retry.maxAttempts = limit + interruptions })
+  /// - Parameter limit: how many attempts count. The job's `max_attempts` then becomes the number of its last attempt.
+  fileprivate func leased(as executed: Job, timeoutSeconds: Double, limit: Int?) -> JobRecord {
+    var environment = executed.environment
+    if let trace = executed.options?.trace, environment["TRACEPARENT"] == nil { environment["TRACEPARENT"] = trace.text }
+    var leased = executed.with(timeoutSeconds: timeoutSeconds, environment: environment)
+    let free = interruptions - (isInWindow ? 1 : 0)
+    if let limit { leased = leased.changingOptions { $0.retry.maxAttempts = limit + free } }
+    return with(leased)
   }
 
   package func with(_ changed: Job) -> JobRecord {

@@ -45,17 +45,32 @@ extension Runner {
     hold(ticket, Attempt(of: name, executor: ticket.executor, resources: slot.resources), in: slot)
   }
 
-  func hold(_ ticket: Backlog.Ticket, _ attempt: Attempt, in slot: Slot?) {
-    var held = HeldAttempt()
+  /// - Parameter place: set for a job that follows another in its window.
+  func hold(_ ticket: Backlog.Ticket, _ attempt: Attempt, in slot: Slot?, at place: AttemptWindow.Place? = nil) {
+    var held = HeldAttempt(ticket)
     held.slot = slot.map { execution.slots.assign($0, to: ticket.id.rawValue) }
-    held.site = .local(attempt, Task(executorPreference: loop) { await self.execute(ticket, attempt) })
+    held.site = .local(attempt, Task(executorPreference: loop) { await self.execute(ticket, attempt, at: place) })
     take(ticket, held)
   }
 
-  private func execute(_ ticket: Backlog.Ticket, _ attempt: Attempt) async {
+  /// Returns the source of a job that has taken a slot, after holding the jobs that are to follow it there.
+  private func source(ofFirst ticket: Backlog.Ticket) -> LocalSource {
+    // A job that a restart in place has kept is running already.
+    guard case .starting? = running[ticket.id]?.phase, case let tickets = window(behind: ticket, for: nil),
+      tickets.count > 1
+    else { return LocalSource(ticket, of: self, at: nil) }
+    let window = localWindow(of: tickets)
+    for (index, next) in tickets.enumerated().dropFirst() {
+      hold(next, Attempt(of: name, executor: next.executor), in: nil, at: window[index])
+    }
+    return LocalSource(tickets[0], of: self, at: window[0])
+  }
+
+  private func execute(_ ticket: Backlog.Ticket, _ attempt: Attempt, at place: AttemptWindow.Place?) async {
     // Clear the origin: the execution is not attributed to the caller that freed a slot or enqueued the job.
     await ClusterSystem.$origin.withValue(nil) {
-      await execution.work.run(attempt, from: LocalSource(ticket, of: self))
+      let source = place.map { LocalSource(ticket, of: self, at: $0) } ?? source(ofFirst: ticket)
+      await execution.work.run(attempt, from: source)
       guard let held = running[ticket.id], held.local === attempt else { return }
       if attempt.process != nil, held.isEnding { await gate.capacityFreed() }
       await conclude(ticket)
@@ -65,7 +80,7 @@ extension Runner {
   /// Records a job's start, and returns what to execute.
   func assign(_ ticket: Backlog.Ticket) async -> Assignment? {
     let id = ticket.id
-    guard let start = await recordStart(onNode: ticket, by: nil) else { return nil }
+    guard let start = await recordStarts(onNode: [PlannedStart(ticket: ticket, lease: nil)])[0] else { return nil }
     // A queue on hold starts one trial job, and resumes when that job's command runs.
     var onExec: (@Sendable () -> Void)?
     if await gate.isTrial(id, of: queue) { onExec = { [gate, queue] in gate.assumeIsolated { $0.started(queue, id) } } }
@@ -124,7 +139,7 @@ extension Runner {
     }
     if report.end == .fenced { running[id]?.request(.fenced(report.summary ?? "")) }
     guard let sealed = report.isStreamed ? await sealOutput(of: id, report) : report else { return false }
-    return await recordEnd(of: id, sealed)
+    return await recordEnds([(id, sealed)])[0]
   }
 
   /// Stores the rest of an output that has no other copy. A job must not complete without it.

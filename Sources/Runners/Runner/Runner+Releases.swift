@@ -8,24 +8,30 @@ extension Runner {
     let job: Job
   }
 
-  /// Like `recordStart`, for an attempt on this node or on a peer.
+  /// Like `recordStarts`, for attempts on this node or on a peer.
   /// - Returns: `nil` also for a job whose release is gone, which would run with the wrong code.
-  func recordStart(onNode ticket: Backlog.Ticket, by lease: JobLease?) async -> Start? {
-    guard ticket.executor != .echo, let deployment = catalog.deployments[ticket.runner] else {
-      return await recordStart(ticket, by: lease).map { Start(record: $0, job: $0.job) }
+  func recordStarts(onNode planned: [PlannedStart]) async -> [Start?] {
+    let deployments = planned.map { $0.ticket.executor == .echo ? nil : catalog.deployments[$0.ticket.runner] }
+    var planned = planned
+    for case (let index, let deployment?) in deployments.enumerated() {
+      let ticket = planned[index].ticket
+      guard let release = deployment.release(kept: ticket.executor == .task ? nil : ticket.release), !release.isEmpty
+      else { continue }
+      let owner = planned[index].lease == nil ? nil : execution.settings.node
+      planned[index].details = EndDetails(startReason: MessageText.start(release: release.id, leasedFrom: owner))
     }
-    let release = deployment.release(kept: ticket.executor == .task ? nil : ticket.release)
-    var details: EndDetails?
-    if let release, !release.isEmpty {
-      let owner = lease == nil ? nil : execution.settings.node
-      details = EndDetails(startReason: MessageText.start(release: release.id, leasedFrom: owner))
+    var starts: [Start?] = []
+    for (index, record) in await recordStarts(planned).enumerated() {
+      guard let record, let deployment = deployments[index] else {
+        starts.append(record.map { Start(record: $0, job: $0.job) })
+        continue
+      }
+      let release = deployment.release(for: record.job)
+      starts.append(release.map { Start(record: record, job: $0.applied(to: record.job)) })
+      guard release == nil else { continue }
+      await finish(record.job.id, .notStarted("its release is gone; a retry gives it the current one", nil))
+      await conclude(planned[index].ticket)
     }
-    guard let record = await recordStart(ticket, by: lease, details) else { return nil }
-    guard let release = deployment.release(for: record.job) else {
-      await finish(ticket.id, .notStarted("its release is gone; a retry gives it the current one", nil))
-      await conclude(ticket)
-      return nil
-    }
-    return Start(record: record, job: release.applied(to: record.job))
+    return starts
   }
 }

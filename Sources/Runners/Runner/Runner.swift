@@ -45,6 +45,12 @@ public actor Runner: QueueConsumer {
   /// Whether the runner is taking jobs, stopping or stopped.
   public private(set) var state: RunnerState
   package var running: [JobID: HeldAttempt] = [:]
+  var windowSizes = WindowSizes()
+  /// The leases that are too young to expire, and have no task to watch them yet.
+  var unwatchedLeases: [LeasedWork] = []
+  let watchAlarm: Alarm<Bool>
+  /// The leases that have ended, until a task records them together.
+  var endedLeases: [LeasedWork] = []
   /// Those of the jobs and schedules that it has accepted on this node.
   package var usedExecutors: Set<ExecutorName> = []
   /// Set when the node shuts down or loses its lease on a shared store.
@@ -92,6 +98,7 @@ public actor Runner: QueueConsumer {
     recorder = AttemptRecorder(store: store, measurements: measurements, logger: logger)
     self.epoch = epoch
     changes = Waiters(on: loop)
+    watchAlarm = Alarm(on: loop)
     processSignal = ChangeSignal(on: loop)
     state = isStopped ? .stopped : .running
   }
@@ -199,7 +206,7 @@ public actor Runner: QueueConsumer {
   package func status(queued: Int) async -> RunnerStatus {
     // Jobs that began under an earlier owner or instance stay with it until they end.
     let elsewhere = await queue.elsewhere[name] ?? []
-    let count = running.count + elsewhere.count(where: { running[$0] == nil })
+    let count = running.count - slotSharers.count + elsewhere.count(where: { running[$0] == nil })
     return RunnerStatus(
       name: name, queue: settings.queue, node: execution.settings.node, state: state, epoch: epoch,
       concurrency: settings.concurrency, queued: queued, running: count, ended: ended,

@@ -1,14 +1,20 @@
 import EventLoop
-import ExactText
 import JSONRPC
 import Supervisor
-import TLS
 
 // Methods for remote workers, which fetch a runner's jobs, renew their leases, and report the results.
 
 extension SupervisorAPI {
   /// The most leases that one `work.renew` call may name.
   private static let maximumLeases = 1000
+
+  /// The fields of a report, in `work.finish` and `work.exchange`.
+  private static let reportFields = [
+    "lease", "success", "error", "exit_status", "cause", "cpu_seconds", "peak_memory_bytes", "masked", "not_started",
+    "retry", "retry_after_seconds", "decline_seconds", "output_times", "output", "leftovers",
+  ]
+  private static let finishFields = ["secret", "next"] + reportFields
+  private static let listedFields = ["seconds", "released"] + reportFields
 
   var workMethods: [String: Method<APICall>] {
     [
@@ -59,29 +65,28 @@ extension SupervisorAPI {
       },
       "work.finish": Method<APICall>(parameters: ["params"], tooBigHint: "fetch fewer jobs") {
         (params, call, bytes) async throws(JSONRPCError) in
-        let grant = try authenticator.admit(
-          params, call,
-          fields: [
-            "secret", "lease", "success", "error", "exit_status", "cause", "next", "cpu_seconds", "peak_memory_bytes",
-            "masked", "not_started", "retry", "retry_after_seconds", "decline_seconds", "output_times", "output",
-            "leftovers",
-          ])
+        let grant = try authenticator.admit(params, call, fields: Self.finishFields)
         let lease = try Self.lease(try params.required("lease", "a lease"), params.field("lease"), grant)
-        let (outcome, usage) = (try params.workOutcome(), try params.resourceUsage())
-        let output = try params.inlineOutput(atMost: registry.leases.maxInlineOutputBytes)
-        let advice = try params.failureAdvice()
-        let fault: StartFault? = try params.choice("not_started")
-        if fault != nil, outcome.isSuccess || params.optional("next") != nil {
-          throw params.invalid("not_started", expected: "to come with error, and without next")
-        }
-        let wanted = try params.nextRequest()
-        if let wanted { try grant.require(wanted.runner) }
-        // A refusal must not cost the result. The worker learns of it from its next fetch.
-        let request = wanted.flatMap { try? admitted($0, from: grant.worker) }
-        let report = AttemptReport(outcome, usage: usage, output: output, advice: advice, fault: fault)
+        let report = try params.report(outputBytes: registry.leases.maxInlineOutputBytes)
+        let request = try nextRequest(params, grant, takesWindows: false)
         let jobs = try await end(lease, with: report, of: grant.worker, fetching: request)
-        guard wanted != nil else { return JSON.null.write(into: &bytes) }
+        guard params.optional("next") != nil else { return JSON.null.write(into: &bytes) }
         await deliver(jobs, to: grant.worker, into: &bytes)
+      },
+      "work.exchange": Method<APICall>(parameters: ["params"], tooBigHint: "fetch fewer jobs") {
+        (params, call, bytes) async throws(JSONRPCError) in
+        let grant = try authenticator.admit(params, call, fields: ["secret", "reports", "next"])
+        let (ends, invalid) = try reports(params, grant)
+        let request = try nextRequest(params, grant, takesWindows: true)
+        // If the worker dies now, the node's reports must not overtake these.
+        if let worker = grant.worker { for end in ends { worker.release(end.lease) } }
+        let (refused, jobs) = await registry.leases.exchange(ends, fetching: request, isService: grant.worker != nil)
+        let refusals: [JSON] = invalid + refused.map { ["lease": .string($0.lease.text), "error": JSONRPCError($0.error).json] }
+        bytes += #"{"refused":"#.utf8
+        JSON.array(refusals).write(into: &bytes)
+        bytes += #","jobs":"#.utf8
+        await deliver(jobs, to: grant.worker, into: &bytes)
+        bytes.append(UInt8(ascii: "}"))
       },
       "work.release": Method(parameters: ["params"]) { (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call, fields: ["secret", "lease", "started", "fenced"])
@@ -94,6 +99,41 @@ extension SupervisorAPI {
         return .null
       },
     ]
+  }
+
+  /// Parses the reports of `work.exchange`. One with an invalid field must not cost the others their commit.
+  private func reports(_ params: Params, _ grant: Grant) throws(JSONRPCError) -> (ends: [LeaseEnd], invalid: [JSON]) {
+    var (ends, invalid): ([LeaseEnd], [JSON]) = ([], [])
+    let outputBytes = registry.leases.maxInlineOutputBytes
+    for (index, element) in try params.elements("reports", atMost: Self.maximumLeases).enumerated() {
+      guard let object = element.objectValue else {
+        throw params.invalid("reports[\(index)]", expected: "an object", got: element)
+      }
+      let fields = Params(object, path: params.field("reports[\(index)]"))
+      let text = try fields.required("lease", "a lease")
+      let lease = try Self.lease(text, fields.field("lease"), grant)
+      do throws(JSONRPCError) {
+        try fields.refuseOthers(than: Self.listedFields)
+        ends.append(LeaseEnd(lease, try fields.listedReport(outputBytes: outputBytes)))
+      } catch {
+        invalid.append(["lease": text, "error": error.json])
+      }
+    }
+    return (ends, invalid)
+  }
+
+  /// Parses the fetch that comes with reports.
+  private func nextRequest(_ params: Params, _ grant: Grant, takesWindows: Bool) throws(JSONRPCError) -> WorkRequest? {
+    guard params.optional("next") != nil else { return nil }
+    let next = try params.params("next")
+    try next.refuseOthers(than: ["runner", "worker", "executors", "features", "max"] + (takesWindows ? ["window"] : []))
+    var wanted = try next.workRequest(slots: takesWindows ? Self.maximumLeases : 100)
+    wanted.window = try next.optionalInt("window", in: 1...LeaseWindow.maximumJobs) ?? 1
+    // A response holds no more jobs than one call can report.
+    wanted.window = min(wanted.window, Self.maximumLeases / wanted.limit)
+    try grant.require(wanted.runner)
+    // A refusal must not cost the result. The worker learns of it from its next fetch.
+    return try? admitted(wanted, from: grant.worker)
   }
 
   private func end(
@@ -122,6 +162,7 @@ extension SupervisorAPI {
     let capacity = maximumResponseBytes - min(1024, maximumResponseBytes / 8)
     bytes.append(UInt8(ascii: "["))
     let start = bytes.count
+    var previous: WorkLease?
     // If a call to the registry fails here, the lease expires.
     for (index, job) in jobs.enumerated() {
       if isTooNew(job.record.job, for: worker) {
@@ -132,7 +173,10 @@ extension SupervisorAPI {
         continue
       }
       let item: JSON
-      do throws(SecretUnavailable) { item = try encode(job, as: withVariables(job.record, for: worker)) } catch {
+      let follows = previous?.sharesWindow(with: job.lease) ?? false
+      do throws(SecretUnavailable) {
+        item = try encode(job, as: withVariables(job.record, for: worker), follows: follows)
+      } catch {
         _ = try? await registry.leases.end(job.lease, with: .notStarted(error.reason, error.fault))
         continue
       }
@@ -140,7 +184,10 @@ extension SupervisorAPI {
       if previousEnd > start { bytes.append(UInt8(ascii: ",")) }
       let itemStart = bytes.count
       item.write(into: &bytes)
-      if bytes.count - start <= capacity { continue }
+      if bytes.count - start <= capacity {
+        previous = job.lease
+        continue
+      }
       let size = bytes.count - itemStart
       bytes.removeSubrange(previousEnd...)
       guard size > capacity else {
@@ -154,24 +201,30 @@ extension SupervisorAPI {
     bytes.append(UInt8(ascii: "]"))
   }
 
-  private func encode(_ job: LeasedJob, as record: JobRecord) throws(SecretUnavailable) -> JSON {
-    var item: JSONObject = [
-      "job": .leased(record), "attempt": .int(Int64(job.record.attempt)), "lease": .string(job.lease.text),
-      "lease_seconds": .int(Int64(job.seconds)), "max_output_bytes": .int(Int64(registry.leases.maxOutputBytes)),
-      "max_result_bytes": .int(Int64(maximumResponseBytes)),
-      "max_inline_output_bytes": .int(Int64(registry.leases.maxInlineOutputBytes)),
-    ]
-    if let last = job.record.job.options?.retry.maxAttempts { item["max_attempts"] = .int(Int64(last)) }
+  /// - Parameter follows: whether it shares the slot of the job before it.
+  private func encode(_ job: LeasedJob, as record: JobRecord, follows: Bool) throws(SecretUnavailable) -> JSON {
+    // Build an array, because `JSONObject` searches for the key on every insertion.
+    var members: [(key: String, value: JSON)] = []
+    members.reserveCapacity(10)
+    members.append(("job", .leased(record)))
+    members.append(("attempt", .int(Int64(job.record.attempt))))
+    members.append(("lease", .string(job.lease.text)))
+    members.append(("lease_seconds", .int(Int64(job.seconds))))
+    members.append(("max_output_bytes", .int(Int64(registry.leases.maxOutputBytes))))
+    members.append(("max_result_bytes", .int(Int64(maximumResponseBytes))))
+    members.append(("max_inline_output_bytes", .int(Int64(registry.leases.maxInlineOutputBytes))))
+    if let last = job.record.job.options?.retry.maxAttempts { members.append(("max_attempts", .int(Int64(last)))) }
+    if follows { members.append(("follows", true)) }
     if record.job.features.contains(.secrets) {
       let values = try secrets.variables(of: record.job)
-      item["secrets"] = .object(JSONObject(members: values.map { ($0.key.rawValue, .string($0.value)) }))
+      members.append(("secrets", .object(JSONObject(members: values.map { ($0.key.rawValue, .string($0.value)) }))))
     }
-    return .object(item)
+    return .object(JSONObject(members: members))
   }
 
-  static func lease(_ value: JSON, _ field: String, _ grant: Grant) throws(JSONRPCError) -> WorkLease {
+  static func lease(_ value: JSON, _ field: @autoclosure () -> String, _ grant: Grant) throws(JSONRPCError) -> WorkLease {
     guard let lease = value.stringValue.flatMap(WorkLease.init(text:)) else {
-      throw .invalidParams(field: field, expected: "a lease returned by work.fetch", got: value)
+      throw .invalidParams(field: field(), expected: "a lease returned by work.fetch", got: value)
     }
     try grant.require(lease.runner)
     grant.worker?.noteCall()
@@ -201,129 +254,5 @@ extension JSON {
     if let waitFor { object["wait_for"] = .string(waitFor.rawValue) }
     if let directory = record.job.options?.directory { object["directory"] = .string(directory) }
     return .object(JSONObject(members: object.members + record.job.attachments.members))
-  }
-}
-
-extension Params {
-  fileprivate func workRequest() throws(JSONRPCError) -> WorkRequest {
-    var request = WorkRequest(runner: try name("runner"), worker: try name("worker"))
-    request.executors = try executorNames()
-    request.features = JobFeatures(
-      names: try list("features", expected: "an array of strings") { $0.stringValue } ?? [])
-    request.limit = Int(try int("max", in: 1...100, default: 1))
-    request.waitMilliseconds = 1000 * Int(try int("wait_seconds", in: 0...60, default: 0))
-    return request
-  }
-
-  /// The fetch that comes with `work.finish`.
-  fileprivate func nextRequest() throws(JSONRPCError) -> WorkRequest? {
-    guard optional("next") != nil else { return nil }
-    let next = try params("next")
-    try next.refuseOthers(than: ["runner", "worker", "executors", "features", "max"])
-    return try next.workRequest()
-  }
-
-  fileprivate func outputPiece() throws(JSONRPCError) -> OutputPiece {
-    let encoding = try optionalString("encoding") ?? "utf-8"
-    let isBase64 = encoding.isExactly("base64")
-    guard isBase64 || encoding.isExactly("utf-8") else {
-      throw invalid("encoding", expected: "\"utf-8\" or \"base64\"")
-    }
-    func bytes(_ name: String) throws(JSONRPCError) -> [UInt8] {
-      let text = try optionalString(name) ?? ""
-      guard isBase64 else { return Array(text.utf8) }
-      guard let bytes = Base64.decode(text) else { throw invalid(name, expected: "base64 (RFC 4648, section 4)") }
-      return bytes
-    }
-    var output = JobOutput(stdout: try bytes("stdout"), stderr: try bytes("stderr"))
-    output.stdoutDropped = Int(try int("stdout_dropped", in: 0...(1 << 40), default: 0))
-    output.stderrDropped = Int(try int("stderr_dropped", in: 0...(1 << 40), default: 0))
-    // The bytes in this piece follow the dropped ones.
-    if output.stdoutDropped > 0 { output.stdoutTailBytes = output.stdout.count }
-    if output.stderrDropped > 0 { output.stderrTailBytes = output.stderr.count }
-    return OutputPiece(
-      number: try optionalInt("number", in: 0...OutputPiece.tailNumber) ?? OutputPiece.unnumbered, output: output)
-  }
-
-  fileprivate func inlineOutput(atMost limit: Int) throws(JSONRPCError) -> JobOutput? {
-    guard optional("output") != nil else { return nil }
-    guard optional("success") != nil else { throw invalid("output", expected: "to come with success") }
-    let fields = try params("output")
-    try fields.refuseOthers(than: ["stdout", "stderr", "encoding"])
-    let output = try fields.outputPiece().output
-    guard output.stdout.count + output.stderr.count <= limit else {
-      throw invalid("output", expected: "at most \(limit) bytes; send more with work.output")
-    }
-    return output
-  }
-
-  fileprivate func resourceUsage() throws(JSONRPCError) -> ResourceUsage? {
-    var microseconds: Int?
-    if let value = optional("cpu_seconds") {
-      guard let seconds = value.doubleValue, (0...1e12).contains(seconds) else {
-        throw invalid("cpu_seconds", expected: "a number of seconds from 0 to 1e12")
-      }
-      microseconds = Int((seconds * 1e6).rounded())
-    }
-    return ResourceUsage(
-      cpuMicroseconds: microseconds, peakMemoryBytes: try optionalInt("peak_memory_bytes", in: 0...(1 << 53)),
-      masked: try maskCounts(), times: try outputTimes(), leftovers: try leftovers())
-  }
-
-  private func leftovers() throws(JSONRPCError) -> LeftoverProcesses? {
-    guard optional("leftovers") != nil else { return nil }
-    guard optional("success") != nil else { throw invalid("leftovers", expected: "to come with success") }
-    let fields = try params("leftovers")
-    try fields.refuseOthers(than: ["count", "names"])
-    let names = try fields.list("names", expected: "an array of strings") { $0.stringValue } ?? []
-    return LeftoverProcesses(count: Int(try fields.int("count", in: 1...(1 << 30), default: 1)), names: names)
-  }
-
-  private func outputTimes() throws(JSONRPCError) -> OutputTimes? {
-    guard let value = optional("output_times") else { return nil }
-    // One more than fits is enough to be refused.
-    let rows = value.arrayValue?.prefix(OutputTimes.maximumMarks + 1).map { row -> [Int] in
-      (row.arrayValue ?? []).prefix(4).map { Int($0.intValue ?? -1) }
-    }
-    guard let rows, let times = OutputTimes(rows) else {
-      let shape = "[milliseconds, stdout offset, stderr offset]"
-      throw invalid("output_times", expected: "at most \(OutputTimes.maximumMarks) arrays \(shape) that never decrease")
-    }
-    return times
-  }
-
-  private func maskCounts() throws(JSONRPCError) -> MaskCounts? {
-    guard optional("masked") != nil else { return nil }
-    let counts = try params("masked")
-    try counts.refuseOthers(than: ["stdout", "stderr", "result"])
-    func count(_ name: String) throws(JSONRPCError) -> Int { Int(try counts.int(name, in: 0...(1 << 40), default: 0)) }
-    return MaskCounts(stdout: try count("stdout"), stderr: try count("stderr"), result: try count("result"))
-  }
-
-  fileprivate func failureAdvice() throws(JSONRPCError) -> FailureAdvice? {
-    let names = ["retry", "retry_after_seconds", "decline_seconds"]
-    guard let name = names.first(where: { optional($0) != nil }) else { return nil }
-    for other in names + ["success", "next", "not_started"] where other != name && optional(other) != nil {
-      throw invalid(name, expected: "to come with error, and without \(other)")
-    }
-    if name == "retry" { return try bool(name, default: false) ? .retry(after: nil) : .neverRetry }
-    guard let seconds = optional(name)?.doubleValue, (0...Backoff.longest).contains(seconds) else {
-      throw invalid(name, expected: "a number of seconds from 0 to \(Int(Backoff.longest))")
-    }
-    return name == "decline_seconds" ? .decline(patience: .seconds(seconds)) : .retry(after: .seconds(seconds))
-  }
-
-  fileprivate func workOutcome() throws(JSONRPCError) -> WorkOutcome {
-    var outcome: WorkOutcome
-    switch (try optionalString("success"), try optionalString("error")) {
-    case (let text?, nil): outcome = WorkOutcome(.success(text))
-    case (nil, let text?): outcome = WorkOutcome(.error(text))
-    default: throw invalid("success", expected: "either success or error, a string")
-    }
-    if optional("exit_status") != nil {
-      outcome.exitStatus = try int("exit_status", in: 0...255, default: 0)
-    }
-    outcome.cause = try choice("cause", expected: #""timeout" or "signal""#)
-    return outcome
   }
 }

@@ -32,7 +32,7 @@ package actor LocalLeases: NodeActor {
   }
 
   func renew(_ lease: WorkLease) async throws(SupervisorError) -> RenewalState {
-    if let work = await leasedWork(lease), await !work.isDetached {
+    if let work = leasedWork(lease), await !work.isDetached {
       // A node that was paused may not know yet that a peer has taken the job over.
       guard await hasNodeLease else { throw .awaitingOwner(lease.job) }
       return await work.renew(lease)
@@ -80,43 +80,81 @@ package actor LocalLeases: NodeActor {
   }
 
   /// Ends a lease, and returns once that is on disk.
-  func finish(_ lease: WorkLease, _ report: AttemptReport, meanwhile: (@Sendable () async -> Void)? = nil)
-    async throws(SupervisorError)
-  {
-    var work = await leasedWork(lease)
-    if work == nil {
-      try await ownership.adopt(ended: lease)
-      work = await leasedWork(lease)
-    }
-    let didClose = await work?.close(lease, with: report, meanwhile: meanwhile) == true
-    if didClose, await work?.isRecorded == true { return }
-    let record = try await jobs.record(lease.job)
-    try refuseIfAwaitingOwner(record, lease)
-    if case .finished(let outcome) = report.end, record.isEnded(by: lease, reporting: outcome) { return }
-    guard didClose else { throw .leaseOver(lease.job) }
-  }
-
-  /// Ends a lease and grants the next ones, so that both share a commit.
+  /// - Parameter next: as in `exchange`.
+  @discardableResult
   func finish(
-    _ lease: WorkLease, _ report: AttemptReport, fetching next: @escaping @Sendable () async -> [LeasedJob]
+    _ lease: WorkLease, _ report: AttemptReport, fetching next: @Sendable () async -> [LeasedJob] = { [] }
   ) async throws(SupervisorError) -> [LeasedJob] {
-    let leased = Promise<[LeasedJob]>(on: core.loop)
+    if leasedWork(lease) == nil { try await ownership.adopt(ended: lease) }
+    let (closed, jobs) = await close([LeaseEnd(lease, report)], fetching: next)
     do throws(SupervisorError) {
-      try await finish(lease, report, meanwhile: { _ = leased.resolve(await next()) })
+      if await closed[0]?.isRecorded != true {
+        let record = try await self.jobs.record(lease.job)
+        try refuseIfAwaitingOwner(record, lease)
+        var isRepeat = false
+        if case .finished(let outcome) = report.end { isRepeat = record.isEnded(by: lease, reporting: outcome) }
+        guard isRepeat || closed[0] != nil else { throw .leaseOver(lease.job) }
+      }
       if Task.isCancelled { throw .store(.cancelled) }
     } catch {
-      _ = await (leased.current ?? []).concurrentMap(on: core.loop) {
-        try? await self.finish($0.lease, AttemptReport(.released))
-      }
+      await release(jobs)
       throw error
     }
-    return leased.current ?? []
+    return jobs
   }
 
-  private func leasedWork(_ lease: WorkLease) async -> LeasedWork? {
-    guard let runner = await local.held.holder(of: lease.job), let work = await runner.running[lease.job]?.lease else {
-      return nil
+  /// Ends the leases that this node holds, and returns once that is on disk.
+  /// - Parameter next: grants the next leases once the slots are free, so that both share a commit.
+  func exchange(_ ends: [LeaseEnd], fetching next: @Sendable () async -> [LeasedJob]) async -> LeaseExchange {
+    let (closed, jobs) = await close(ends, fetching: next)
+    let recorded = closed.map { $0?.assumeIsolated { $0.isRecorded } ?? false }
+    guard Task.isCancelled else { return LeaseExchange(recorded: recorded, jobs: jobs) }
+    await release(jobs)
+    return LeaseExchange(recorded: recorded)
+  }
+
+  /// Like `exchange`, for a worker. A fetch that fails returns no jobs.
+  func exchange(_ ends: [LeaseEnd], fetching request: WorkRequest?) async -> LeaseExchange {
+    await exchange(ends) { await self.fetchIfPossible(request) }
+  }
+
+  private func fetchIfPossible(_ request: WorkRequest?) async -> [LeasedJob] {
+    guard let request, core.lifecycle.unreadiness == nil else { return [] }
+    return (try? await fetch(request)) ?? []
+  }
+
+  /// - Returns: for each end, the attempt that it has ended, if any.
+  private func close(_ ends: [LeaseEnd], fetching next: @Sendable () async -> [LeasedJob]) async -> (
+    closed: [LeasedWork?], jobs: [LeasedJob]
+  ) {
+    var (closed, ended): ([LeasedWork?], [LeasedWork]) = ([], [])
+    for end in ends {
+      guard let work = leasedWork(end.lease), work.lease.number == end.lease.number else {
+        closed.append(nil)
+        continue
+      }
+      closed.append(await work.close(end.lease, with: end.report) ? work : nil)
+      ended.append(work)
     }
+    var jobs: [LeasedJob] = []
+    if ends.isEmpty || closed.contains(where: { $0 != nil }) {
+      for work in ended { await work.waitUntilAccepted() }
+      if !Task.isCancelled { jobs = await next() }
+    }
+    for work in ended { await work.waitUntilSettled() }
+    return (closed, jobs)
+  }
+
+  /// Returns jobs that their worker will never receive to their queue.
+  private func release(_ jobs: [LeasedJob]) async {
+    guard !jobs.isEmpty else { return }
+    _ = await close(jobs.map { LeaseEnd($0.lease, AttemptReport(.released)) }) { [] }
+  }
+
+  private func leasedWork(_ lease: WorkLease) -> LeasedWork? {
+    guard let runner = local.held.assumeIsolated({ $0.holder(of: lease.job) }),
+      let work = runner.assumeIsolated({ $0.running[lease.job]?.lease })
+    else { return nil }
     if work.lease.peer == nil, work.lease.number == lease.number {
       workerContacts.note(WorkerStatus.ID(runner: runner.name, name: work.lease.worker), at: .now)
     }

@@ -136,6 +136,52 @@ package actor WorkerLeases: NodeActor {
     }
   }
 
+  /// Like `end`, for a list of reports. The request may lease windows.
+  /// - Returns: the reports that were refused, and the next jobs.
+  package func exchange(_ ends: [LeaseEnd], fetching request: WorkRequest?, isService: Bool) async -> (
+    refused: [(lease: WorkLease, error: SupervisorError)], jobs: [LeasedJob]
+  ) {
+    let source = request.flatMap { try? router.owner(of: $0.runner) }
+    var (rest, jobs): ([LeaseEnd], [LeasedJob]) = (ends, [])
+    var hasFetched = false
+    if let first = ends.first?.lease, let recipient = await likelyHolder(of: first) {
+      let next = recipient == source ? request : nil
+      let send: @Sendable () async -> LeaseExchange = { await self.send(ends, fetching: next, to: recipient) }
+      let answer = isService ? await spool.exchange(ends, at: holder, toHolder: send) : await send()
+      (rest, jobs) = (zip(ends, answer.recorded).filter { !$1 }.map(\.0), answer.jobs)
+      hasFetched = next != nil && (rest.isEmpty || !jobs.isEmpty)
+    }
+    let errors = await rest.concurrentMap(on: core.loop) { end -> SupervisorError? in
+      do throws(SupervisorError) { try await self.end(end.lease, with: end.report, isService: isService) } catch {
+        return error
+      }
+      return nil
+    }
+    if !hasFetched, let request, let source, core.lifecycle.unreadiness == nil {
+      jobs =
+        view.ownership.supports(.windows, source)
+        ? await send([], fetching: request, to: source).jobs : (try? await fetch(request)) ?? []
+    }
+    return (zip(rest, errors).compactMap { end, error in error.map { (end.lease, $0) } }, jobs)
+  }
+
+  /// Returns the node that has a lease unless its runner has just moved; `nil` if that node takes no list now.
+  private func likelyHolder(of lease: WorkLease) async -> NodeName? {
+    if await local.held.contains(lease.job) { return node }
+    guard let owner = try? router.owner(of: lease.runner), view.ownership.supports(.windows, owner),
+      !view.silentLeases.nodes.contains(owner), owner == node || view.isPresent(owner.member)
+    else { return nil }
+    return owner
+  }
+
+  private func send(_ ends: [LeaseEnd], fetching request: WorkRequest?, to recipient: NodeName) async -> LeaseExchange {
+    if recipient == node { return await localLeases.exchange(ends, fetching: request) }
+    let answer = try? await router.ask(recipient, "leased jobs") {
+      try await $0.call(Calls.exchangeLeases, (ends, request?.window ?? 1, request))
+    }
+    return answer.flatMap { $0.recorded.count == ends.count ? $0 : nil } ?? LeaseExchange(failing: ends)
+  }
+
   /// Returns a leased job to its position in the backlog without counting the attempt.
   /// - Throws: `leaseOver` if the worker no longer holds the job.
   package func giveBack(_ lease: WorkLease) async throws(SupervisorError) {

@@ -47,7 +47,8 @@ package actor ClusterWorker {
 
   private enum Stage {
     case executing(Slot)
-    case reporting
+    /// It waits for its turn in a window, or to be reported.
+    case slotless
   }
 
   /// The pause after a failed call. It is short because a node that joins should take work within a second.
@@ -221,48 +222,91 @@ package actor ClusterWorker {
   /// Starts the jobs of an order, and frees the slots that got none.
   /// - Parameter leased: `nil` if the call failed.
   func begin(_ leased: [LeasedJob]?, in held: [Slot], from owner: NodeName, requestedAt: ContinuousClock.Instant) {
-    for (job, slot) in zip(leased ?? [], held) {
-      guard received.assumeIsolated({ $0.accept(job.lease) }) else {
+    let windows = (leased ?? []).windows(by: \.lease)
+    for (granted, slot) in zip(windows, held) {
+      let accepted = granted.filter { job in received.assumeIsolated { $0.accept(job.lease) } }
+      guard let first = accepted.first?.lease else {
         slots.release(slot)
         continue
       }
-      let slot = slots.assign(slot, to: job.lease.job.rawValue)
-      jobs[job.lease] = .executing(slot)
-      Task(executorPreference: loop) { await self.execute(job, in: slot, from: owner, requestedAt: requestedAt) }
+      let window = AttemptWindow(count: accepted.count, on: loop, host(of: accepted.map(\.lease), from: owner))
+      let slot = slots.assign(slot, to: first.job.rawValue)
+      for (index, job) in accepted.enumerated() {
+        jobs[job.lease] = index == 0 ? .executing(slot) : .slotless
+        Task(executorPreference: loop) {
+          await self.execute(job, at: window[index], holding: slot.resources, from: owner, requestedAt: requestedAt)
+        }
+      }
     }
-    let unused = held.dropFirst(leased?.count ?? 0)
+    let unused = held.dropFirst(windows.count)
     guard let runner = unused.first?.claim.runner else { return }
     replaceOffer(of: runner, by: owner, with: SizeOffer(), retryingAfter: leased == nil ? Self.retryDelay : nil)
     slots.release(all: unused)
   }
 
-  private func execute(_ job: LeasedJob, in slot: Slot, from owner: NodeName, requestedAt: ContinuousClock.Instant)
-    async
-  {
+  private func execute(
+    _ job: LeasedJob, at place: AttemptWindow.Place, holding resources: NodeResources?, from owner: NodeName,
+    requestedAt: ContinuousClock.Instant
+  ) async {
     let source = PeerSource(
       leased: job, owner: owner, worker: self, view: view, peers: peers, holder: holder, spool: spool,
-      maxResultBytes: execution.settings.maxResultBytes)
+      maxResultBytes: execution.settings.maxResultBytes, place: place)
     sources[job.lease] = source
     defer { sources[job.lease] = nil }
     await execution.work.run(
       job.record.job, by: job.lease, lasting: .seconds(job.seconds), requestedAt: requestedAt, from: source,
-      holding: slot.resources)
+      holding: resources)
     await received.finish(job.lease)
-    if case .executing? = jobs.removeValue(forKey: job.lease) { slots.release(slot) }
+    if case .executing(let slot)? = jobs.removeValue(forKey: job.lease) { slots.release(slot) }
     changes.resumeAll()
+  }
+
+  // MARK: Windows
+
+  private func host(of leases: [WorkLease], from owner: NodeName) -> AttemptWindow.Host {
+    AttemptWindow.Host(
+      mayContinue: { [self] in assumeIsolated { $0.takesWork && !$0.local.catalog[leases[0].runner].isPaused } },
+      passSlot: { [self] index in assumeIsolated { $0.passSlot(from: leases[index - 1], to: leases[index]) } },
+      deliver: { [self] reports, vacated in
+        await deliver(reports.map { LeaseEnd(leases[$0.index], $0.report) }, vacating: vacated.map { leases[$0] }, to: owner)
+      })
+  }
+
+  private func passSlot(from previous: WorkLease, to next: WorkLease) {
+    guard jobs[next] != nil, case .executing(let slot)? = jobs[previous] else { return }
+    jobs[previous] = .slotless
+    jobs[next] = .executing(slots.assign(slot, to: next.job.rawValue))
+  }
+
+  /// Sends a window's reports, and orders the next window if its slot has become free.
+  /// - Returns: which reports are recorded.
+  private func deliver(_ ends: [LeaseEnd], vacating last: WorkLease?, to owner: NodeName) async -> [Bool] {
+    guard view.isPresent(owner.member), !view.silentLeases.nodes.contains(owner),
+      view.ownership.supports(.windows, owner)
+    else { return [] }
+    let next = last.flatMap { vacateSlot(of: $0, from: owner, after: nil) }
+    let requestedAt = ContinuousClock.now
+    let answer = await spool.exchange(ends, at: holder) { [peers] in
+      let answer = try? await peers.ask(owner, "leased jobs") { try await $0.call(Calls.exchangeWork, (ends, next?.0)) }
+      return answer ?? LeaseExchange(failing: ends)
+    }
+    if let (_, slot) = next {
+      begin(answer.recorded.contains(true) || !answer.jobs.isEmpty ? answer.jobs : nil, in: [slot], from: owner, requestedAt: requestedAt)
+    }
+    return answer.recorded
   }
 
   func freeSlot(of lease: WorkLease) {
     guard case .executing(let slot)? = jobs[lease] else { return }
-    jobs[lease] = .reporting
+    jobs[lease] = .slotless
     slots.release(slot)
   }
 
   /// Frees the slot of a job whose processes are gone, or reserves it for the runner's next job.
   /// - Returns: the order to send with the report. `begin` must follow.
-  func vacateSlot(of lease: WorkLease, from owner: NodeName, after report: AttemptReport) -> (WorkOrder, Slot)? {
-    guard case .executing(let slot)? = jobs.updateValue(.reporting, forKey: lease) else { return nil }
-    if let obstacle = report.obstacle { execution.pauseClusterWork(after: obstacle, of: lease.job) }
+  func vacateSlot(of lease: WorkLease, from owner: NodeName, after obstacle: AttemptReport.Obstacle?) -> (WorkOrder, Slot)? {
+    guard case .executing(let slot)? = jobs.updateValue(.slotless, forKey: lease) else { return nil }
+    if let obstacle { execution.pauseClusterWork(after: obstacle, of: lease.job) }
     guard takesWork, owners[owner] != nil, owners[owner]?.offered[lease.runner]?.isPlain != false,
       slots.allocator.mayKeep(slot.claim), !local.lacksCode(of: lease.runner), let me
     else {

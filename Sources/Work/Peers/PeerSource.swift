@@ -11,6 +11,7 @@ struct PeerSource: WorkSource {
   let holder: LeaseCalls
   let spool: ResultSpool
   var maxResultBytes: Int?
+  let place: AttemptWindow.Place?
   private var lease: WorkLease { leased.lease }
   private var routing: any JobRouting { holder.routing }
 
@@ -58,7 +59,7 @@ struct PeerSource: WorkSource {
   }
 
   private func send(_ parts: ReportParts) async throws(SupervisorError) {
-    if let (order, slot) = await worker.vacateSlot(of: lease, from: owner, after: parts.report) {
+    if let (order, slot) = await worker.vacateSlot(of: lease, from: owner, after: parts.report.obstacle) {
       let requestedAt = ContinuousClock.now
       let next = try? await peers.ask(owner, "job \(lease.job)") { node in
         for piece in parts.pieces { _ = try await node.call(Calls.keep, (piece, of: lease)) }

@@ -86,12 +86,13 @@ package actor WorkOffers: ExecutingNodes {
 
   /// Leases the jobs that can start now, and records them as started.
   /// - Parameter size: what the node has reserved for each. It gets none if the next job has another size.
-  func take(_ order: WorkOrder, size: ResourceAmounts = ResourceAmounts()) async -> [LeasedJob] {
+  /// - Parameter window: the most jobs that it takes for one slot.
+  func take(_ order: WorkOrder, size: ResourceAmounts = ResourceAmounts(), window: Int = 1) async -> [LeasedJob] {
     guard let runner = clusterRunner(order.runner), matches(order.node, runner) else { return [] }
     if await runner.queue.hasShapes {
       return await take(order, anyOf: [size], in: SizeOffer([size])).jobs
     }
-    return runner.resources == size ? await lease(order, of: runner, room: .withoutShape) : []
+    return runner.resources == size ? await lease(order, of: runner, room: .withoutShape, window: window) : []
   }
 
   /// Leases the first jobs that have one of some sizes.
@@ -115,9 +116,10 @@ package actor WorkOffers: ExecutingNodes {
     return delivery
   }
 
-  private func lease(_ order: WorkOrder, of runner: Runner, room: Backlog.Room) async -> [LeasedJob] {
+  private func lease(_ order: WorkOrder, of runner: Runner, room: Backlog.Room, window: Int = 1) async -> [LeasedJob] {
     var request = WorkRequest(runner: order.runner, worker: WorkerName(trusted: order.node.run.node.rawValue))
     (request.executors, request.limit) = (order.node.executors(for: order.runner), order.count)
+    request.window = window
     return (try? await runner.lease(request, to: order.node.run, room: room)) ?? []
   }
 

@@ -155,6 +155,25 @@ package actor ResultSpool {
     }
   }
 
+  /// Like `end`, for a list. It stores the reports only if the holder is slow, and leaves those that the holder has not
+  /// recorded to `end`.
+  func exchange(
+    _ ends: [LeaseEnd], at holder: any LeaseRecipient, toHolder: @Sendable () async -> LeaseExchange
+  ) async -> LeaseExchange {
+    // Earlier calls about these leases may await their delivery.
+    guard leases.isEmpty || !ends.contains(where: { leases[$0.lease] != nil }) else { return LeaseExchange(failing: ends) }
+    for end in ends { reports[end.lease, default: 0] += 1 }
+    defer { for end in ends { endReport(of: end.lease) } }
+    let copy = DelayedTask(after: Self.patience, on: loop) {
+      _ = await ends.concurrentMap(on: self.loop) { await self.store(.end($0.report), of: $0.lease, for: holder) }
+    }
+    let answer = await toHolder()
+    if let task = copy.cancel() {
+      for (end, isRecorded) in zip(ends, answer.recorded) where isRecorded { discard(end.lease, after: task) }
+    }
+    return answer
+  }
+
   private func endReport(of lease: WorkLease) {
     reports[lease] = reports[lease] == 1 ? nil : reports[lease].map { $0 - 1 }
     changes.resumeAll()

@@ -69,6 +69,7 @@ struct KeyTests {
     ("work.fetch", [.user, .worker], ["runner": "r", "worker": "w"], .runner),
     ("work.renew", [.user, .worker], ["leases": ["1:1:rjr"]], .runner),
     ("work.finish", [.user, .worker], ["lease": "1:1:rjr", "success": ""], .runner),
+    ("work.exchange", [.user, .worker], ["reports": [["lease": "1:1:rjr", "success": ""]]], .runner),
     ("work.output", [.user, .worker], ["lease": "1:1:rjr", "stdout": ""], .runner),
     ("work.inputs", [.user, .worker], ["lease": "1:1:rjr"], .runner),
     ("files.put", [.user], ["runner": "r", "chunks": ["YQ=="]], .runner),

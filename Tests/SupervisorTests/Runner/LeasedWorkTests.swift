@@ -18,9 +18,14 @@ import Testing
           on: context.loop),
         Promise<Bool>(on: context.loop)
       )
-      #expect(await !work.close(lease(8), by: .released))
-      context.tasks.start { answer.resolve(await work.close(lease(7), by: .released)) }
-      #expect(await work.ended().ending == .released)
+      #expect(await !work.close(lease(8), with: AttemptReport(.released)))
+      #expect(await work.close(lease(7), with: AttemptReport(.released)))
+      context.tasks.start {
+        await work.waitUntilSettled()
+        answer.resolve(await work.isRecorded)
+      }
+      #expect(await work.finalReport(at: context.node)?.end == .released)
+      await context.loop.yieldToIO()
       #expect(answer.current == nil)
       await work.dropped(isRecorded: true)
       #expect(await answer.value())

@@ -13,6 +13,15 @@ extension ScriptedStore: ClusterStore {
   ) async throws(JobStoreError) -> JobRecord {
     try await transition(id, step, accepted: accepted)
   }
+  func transition(all steps: [JobStep], accepted: (@Sendable (Int) -> Void)?) async -> [StepResult] {
+    var results: [StepResult] = []
+    for (index, step) in steps.enumerated() {
+      do { results.append(.success(try await transition(step.id, step.transition) { accepted?(index) })) } catch {
+        results.append(.failure(error))
+      }
+    }
+    return results
+  }
   func storedOutput(of record: JobRecord, attempt: Int, from first: Int) -> StoredOutput { .pieces([]) }
   nonisolated var outlineCache: OutlineCache { OutlineCache() }
   func keep(_ starts: [RatedStart], refunding refunded: [RatedStart.ID]) {}

@@ -381,7 +381,7 @@ package actor JobGiver: NodeActor {
       let held = await local.held.jobs(of: request.runner)
       // A job that was queued again during the reads would be in neither list, and be overtaken.
       guard heldBefore.isSubset(of: held) else { continue }
-      let running = held.union(leased.subtracting(ids))
+      let running = await local.held.slotHolders(of: request.runner).union(leased.subtracting(ids))
       // Sorted, for the comparison with `request.known`, which is the activity that the receiver was told last.
       let activity = GiverActivity(running: running.sorted(), hasBacklog: !ids.isEmpty || isWriting || !moving.isEmpty)
       if !activity.hasBacklog {

@@ -450,9 +450,9 @@ actor JobReceiver: NodeActor {
     var running: [(instance: Runner, jobs: [JobID])] = []
     for instance in instances {
       var jobs: [JobID] = []
-      for id in await instance.running.keys where await !runner.queue.knows(id) {
+      for (id, attempt) in await instance.running where await !runner.queue.knows(id) {
         jobs.append(id)
-        await runner.queue.occupy(id, of: runner.name)
+        await runner.queue.occupy(id, of: runner.name, in: attempt.ticket.window)
       }
       running.append((instance, jobs))
     }

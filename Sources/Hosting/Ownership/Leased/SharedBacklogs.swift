@@ -124,10 +124,14 @@ actor SharedBacklogs: NodeActor {
     }
     let now = shared.time.now
     for (reading, started) in zip(readings, startedByQueue) {
-      let snapshot = Backlog.Snapshot(
+      var snapshot = Backlog.Snapshot(
         waiting: reading.runners.flatMap { waiting[$0] ?? [] }.map { Backlog.Ticket($0, at: now) },
         running: reading.runners.flatMap { running[$0] ?? [] }.map { ($0.id, $0.runner) },
         truncated: truncated, followsRecovery: afterOutage || hasRecovered)
+      let byStart = Dictionary(grouping: reading.runners.flatMap { running[$0] ?? [] }, by: \.start)
+      for job in byStart.values.filter({ $0.count > 1 }).joined() {
+        snapshot.windows[job.id] = LeaseWindow(containing: UInt64(bitPattern: job.start))
+      }
       for (runner, ids) in await reading.queue.apply(
         snapshot, of: reading.runners, since: reading.number, started: started)
       {
