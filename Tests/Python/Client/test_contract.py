@@ -9,7 +9,7 @@ import unittest
 
 from cluster import ROOT
 
-from hero_supervisor import AsyncClient, __version__, _workspace, errors, worker
+from hero_supervisor import AsyncClient, __version__, _reports, _workspace, errors, worker
 from hero_supervisor._async import files
 
 CONTRACT = json.loads((ROOT / "openrpc.json").read_text(encoding="utf-8"))
@@ -19,7 +19,7 @@ METHODS = {method["name"] for method in CONTRACT["methods"] if not method["name"
 
 class ContractTests(unittest.TestCase):
     def test_there_is_a_python_method_for_each_of_the_contract(self) -> None:
-        source = "".join(map(inspect.getsource, [AsyncClient, files, worker, _workspace]))
+        source = "".join(map(inspect.getsource, [AsyncClient, files, worker, _reports, _workspace]))
         self.assertEqual(METHODS - set(re.findall(r'"([a-z_]+(?:\.[a-z_]+)?)"', source)), set())
 
     def test_each_error_has_a_class_of_its_name(self) -> None:

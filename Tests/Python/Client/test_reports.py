@@ -1,4 +1,4 @@
-"""Batched reports, against a real node and against slow commits."""
+"""Lists of reports, against a real node and against slow commits."""
 
 import asyncio
 import unittest
@@ -29,38 +29,41 @@ class ReportTests(unittest.IsolatedAsyncioTestCase):
         fetch = {**self.request, "max": 1, "wait_seconds": 30}
         self.leases = [(await self.client.call("work.fetch", fetch))[0]["lease"] for _ in range(3)]
 
-    async def report(self, count, expected):
-        reports = Reports(self.client, lambda seconds: expected)
-        calls = [{"lease": lease, "success": lease, "next": self.request} for lease in self.leases[:count]]
-        receipts = await asyncio.gather(*(reports.finish(call, "", 0) for call in calls))
-        return [(is_recorded, [item["job"]["payload"] for item in leased]) for is_recorded, leased in receipts]
+    async def report(self, count, expects_more=False, **members):
+        """Returns which reports are recorded, and the payloads of the jobs that each call has leased."""
+        leased = []
+        host = mock.Mock(
+            _request_for_slots=lambda slots: {**self.request, "max": slots} if slots else None,
+            _start_leased=lambda runner, items, since: leased.append([item["job"]["payload"] for item in items]),
+            _expects_end_within=lambda seconds: expects_more,
+        )
+        reports = Reports(self.client._calls, host)
+        calls = [reports.finish({"lease": lease, "success": lease, **members}, 0) for lease in self.leases[:count]]
+        return await asyncio.gather(*calls), leased
 
     async def test_each_report_leases_one_job_in_order(self):
-        self.assertEqual(await self.report(2, expected=2), [(True, ["3"]), (True, ["4"])])
+        self.assertEqual(await self.report(2), ([True, True], [["3", "4"]]))
         self.assertEqual([await self.client.result(job.id) for job in self.jobs[:2]], self.leases[:2])
         self.assertEqual((await self.client.status(self.jobs[5].id)).status, "queued")
 
     async def test_a_long_task_holds_nothing_back(self):
-        self.assertEqual(await self.report(2, expected=3), [(True, ["3"]), (True, ["4"])])
-
-    async def test_long_tasks_that_end_together_share_a_batch(self):
-        reports = Reports(self.client, lambda seconds: 3 if seconds > 60 else 0)
-        calls = [{"lease": lease, "success": "", "next": self.request} for lease in self.leases[:2]]
-        receipts = await asyncio.gather(*(reports.finish(call, "", 60) for call in calls))
-        self.assertEqual([is_recorded for is_recorded, _ in receipts], [True, True])
+        self.assertEqual(await self.report(2, expects_more=True), ([True, True], [["3", "4"]]))
 
     async def test_an_ended_lease_affects_only_its_report(self):
         await self.client.call("work.finish", {"lease": self.leases[0], "error": "ended"})
-        self.assertEqual(await self.report(2, expected=2), [(False, []), (True, ["3"])])
+        self.assertEqual((await self.report(2))[0], [False, True])
+        self.assertEqual(await self.client.result(self.jobs[1].id), self.leases[1])
 
-    async def test_output_counts_towards_the_size_of_a_batch(self):
-        reports = Reports(mock.Mock(), lambda seconds: 2)
-        call = {"lease": self.leases[0], "success": "", "next": self.request, "output": {"stdout": "a" * 5000}}
-        receipts = await asyncio.gather(reports.finish(call, "", 0), reports.finish(call, "", 0))
-        self.assertEqual(receipts, [(False, [])] * 2)
+    async def test_a_large_report_has_a_call_of_its_own(self):
+        recorded, leased = await self.report(2, output={"stdout": "a" * 5000})
+        self.assertEqual((recorded, sorted(leased)), ([True, True], [["3"], ["4"]]))
 
-    async def test_a_rejected_batch_is_left_to_single_calls(self):
-        self.assertEqual(await self.report(3, expected=3), [(False, [])] * 3)
+    async def test_a_list_is_not_a_batch(self):
+        self.assertEqual(await self.report(3), ([True] * 3, [["3", "4", "5"]]))
+
+    async def test_a_rejected_list_is_left_to_single_calls(self):
+        self.request["runner"] = 1
+        self.assertEqual(await self.report(2), ([False, False], []))
 
 
 @pytest.mark.timing
@@ -68,16 +71,19 @@ class SlowCommitTests(unittest.IsolatedAsyncioTestCase):
     """The second of two reports comes later than a report normally waits, but sooner than a batch takes."""
 
     async def asyncSetUp(self):
-        self.reports = Reports(mock.Mock(_calls=self), lambda seconds: 2)
+        host = mock.Mock(_request_for_slots=lambda slots: None, _expects_end_within=lambda seconds: True)
+        self.reports, self.sizes = Reports(mock.Mock(_transport=self), host), []
         await asyncio.gather(self.report(0), self.report(0))
 
-    async def batch(self, method, calls):
-        await asyncio.sleep(0.1)
-        return dict.fromkeys(range(len(calls)), [])
+    async def send(self, call):
+        self.sizes.append(len(call.params["reports"]))
+        await asyncio.sleep(0.1 if self.sizes[-1] > 1 else 0)
+        return mock.Mock(value={"refused": [], "jobs": []})
 
     async def report(self, seconds):
-        is_recorded, _ = await self.reports.finish({"success": "", "next": {}}, "", seconds)
-        return is_recorded
+        """Returns whether it has shared its call."""
+        await self.reports.finish({"lease": "", "success": ""}, seconds)
+        return self.sizes[-1] > 1
 
     async def share_a_batch(self, seconds):
         first = asyncio.ensure_future(self.report(seconds))

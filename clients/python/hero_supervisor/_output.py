@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import os
 import threading
-from typing import Any, Optional
+from typing import Any, Optional, Protocol
 
 from ._masking import Mask, MaskedStream
 from ._output_times import OutputClock
@@ -16,6 +16,20 @@ _DEFAULT_LIMIT = 1 << 20
 _CHUNK_BYTES = 256 << 10
 #: The number of the chunk with the end of each stream. It sorts last, and each upload replaces it.
 _TAIL_NUMBER = 2**31 - 1
+
+
+class Sink(Protocol):
+    """Where a process's output for one job goes: an `Output`, or something that creates one on demand."""
+
+    @property
+    def is_congested(self) -> bool:
+        ...
+
+    def share_mask(self, mask: Mask) -> None:
+        ...
+
+    def write(self, name: str, data: bytes) -> None:
+        ...
 
 
 class _Stream:
@@ -68,6 +82,11 @@ class Output:
     def mask_streams_with(self, mask: Mask) -> None:
         """Call it before the first write. The result keeps `self.mask`."""
         self._filters = {"stdout": MaskedStream(mask), "stderr": MaskedStream(mask)}
+
+    def share_mask(self, mask: Mask) -> None:
+        """Adds this job's secrets to a mask for all jobs of its process, and masks the streams with that."""
+        mask.patterns |= self.mask.patterns
+        self.mask_streams_with(mask)
 
     def write(self, name: str, data: bytes) -> None:
         if name not in self._streams:

@@ -8,14 +8,14 @@ import fcntl
 import functools
 import json
 import os
-import resource
 import signal
 import sys
+import time
 import warnings
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from . import _django_db, _task_connection, _task_entry, _task_failures, _task_logging
+from . import _django_db, _task_connection, _task_entry, _task_failures, _task_journal, _task_logging
 from ._isolation import detached_forks
 from ._outcome import Outcome
 from ._sharing.runner import SharedRunner
@@ -24,6 +24,7 @@ from ._task_call import Call, run_start_hooks
 from ._task_channel import Channel
 from ._task_finality import Finality
 from ._task_leftovers import Leftovers, is_usable
+from ._task_meter import Meter
 from ._task_signals import Interruption, ignore_stop_signals
 from ._task_state import ProcessState
 from .task_context import warn_worker
@@ -32,37 +33,8 @@ from .tasks import App, load_app
 
 #: Sentry drops events while 100 are waiting to be sent.
 _SENTRY_BATCH = 50
-
-
-class _Meter:
-    """Measures the CPU time and peak memory of one task in a reused process."""
-
-    def __init__(self) -> None:
-        self._reset = self._status = -1
-        with contextlib.suppress(OSError):
-            self._reset = os.open("/proc/self/clear_refs", os.O_WRONLY)
-            self._status = os.open("/proc/self/status", os.O_RDONLY)
-
-    def start(self) -> None:
-        self._before = self._usage()
-        if self._status >= 0:
-            os.write(self._reset, b"5")  # Resets VmHWM; see proc(5).
-
-    def stop(self) -> dict[str, float]:
-        seconds, children_kib = self._usage()
-        usage = {"cpu_seconds": max(round(seconds - self._before[0], 6), 0), "total_cpu_seconds": seconds}
-        if self._status >= 0:
-            status = os.pread(self._status, 65536, 0)
-            own_kib = int(status.partition(b"VmHWM:")[2].split(None, 1)[0])
-            usage["resident_bytes"] = 1024 * int(status.partition(b"VmRSS:")[2].split(None, 1)[0])
-            # The subprocesses' peak cannot be reset, so it belongs to this task only if it rose.
-            usage["peak_memory_bytes"] = 1024 * max(own_kib, children_kib if children_kib > self._before[1] else 0)
-        return usage
-
-    @staticmethod
-    def _usage() -> tuple[float, int]:
-        own, children = resource.getrusage(resource.RUSAGE_SELF), resource.getrusage(resource.RUSAGE_CHILDREN)
-        return own.ru_utime + own.ru_stime + children.ru_utime + children.ru_stime, children.ru_maxrss
+#: The clock of a window's deadline. A task may replace `time.monotonic`, as libraries that freeze time do.
+_now = functools.partial(time.clock_gettime, time.CLOCK_MONOTONIC)
 
 
 def _die_with_worker(lifeline: int) -> None:
@@ -104,11 +76,11 @@ class _Runner:
     def __init__(
         self, app: App, channel: Channel, loop: asyncio.AbstractEventLoop, settings: Mapping[str, Any]
     ) -> None:
-        self._app, self._channel, self._meter, self._finality = app, channel, _Meter(), Finality(app)
+        self._app, self._channel, self._meter, self._finality = app, channel, Meter(), Finality(app)
         self._state, self._interruption = ProcessState(loop, settings["keep_process_state"]), Interruption(loop)
         self._leftovers = Leftovers(loop, settings["stop_grace"])
         self._shared = SharedRunner(app, channel, self._state, self._finality, settings)
-        self._can_share = "stray" in settings
+        self._can_share, self._settings = "stray" in settings, settings
 
     def serve(self) -> None:
         channel, meter = self._channel, self._meter
@@ -123,9 +95,32 @@ class _Runner:
             elif "deaths" in (request := channel.inbox.popleft()):
                 self._log_deaths(request["deaths"])
                 channel.send(meter.stop())
+            elif "window" in request:
+                meter.start()
+                channel.send(self._run_window(request["window"], request["deadline"]))
             elif "cancel" not in request:
                 meter.start()
-                channel.send({**self._state.context().run(self._run, request), **meter.stop()})
+                channel.send(self._run_measured(request))
+
+    def _run_measured(self, request: Mapping[str, Any]) -> Outcome:
+        start = _now()
+        outcome = self._state.context().run(self._run, request)
+        outcome.update(self._meter.stop(), seconds=round(_now() - start, 6))
+        return outcome
+
+    def _run_window(self, requests: list[dict[str, Any]], deadline: float) -> Outcome:
+        """Returns the first outcome that is not in the journal, or says that there is none."""
+        journal = _task_journal.JournalWriter(self._settings["journal"])
+        max_bytes = self._settings["max_memory_per_child"] or sys.maxsize
+        for request in requests[:-1]:
+            outcome = self._run_measured(request)
+            is_fit = "is_spent" not in outcome and outcome.get("resident_bytes", 0) <= max_bytes
+            outcome["ended_at"] = _now()
+            if not ("success" in outcome and is_fit and journal.write(outcome)):
+                return outcome
+            if _now() >= deadline:
+                return {_task_journal.WINDOW_OVER: True}
+        return self._run_measured(requests[-1])
 
     def _log_deaths(self, deaths: list[dict[str, Any]]) -> None:
         for count, death in enumerate(deaths, 1):
@@ -226,6 +221,8 @@ def main() -> None:
     ignore_stop_signals()
     settings = json.loads(sys.argv.pop())
     _die_with_worker(settings["lifeline"])
+    if "journal" in settings:
+        os.set_inheritable(settings["journal"], False)
     if "stray" in settings:
         os.set_inheritable(settings["stray"], False)
         replace_streams()

@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections.abc import Mapping, Sequence
 from typing import Any, Callable, NamedTuple, Optional
 
+from . import _task_journal
 from ._cancelling import cancel
 from ._outcome import log
 from ._task_entry import start_with_fallback
 from ._task_process import TaskProcess
-from .types import LeasedJob
 
 #: The first and the longest delay after a process has failed to start.
 _FIRST_DELAY, _MAX_DELAY = 0.5, 15.0
 #: How long a worker that exits waits for a new process to log the death of an earlier one.
 _LAST_LOG_SECONDS = 10
+#: The most jobs that a node leases for one slot.
+_MAX_WINDOW = 256
 
 
 class Group(NamedTuple):
@@ -38,6 +41,9 @@ class Pool:
         #: Whether processes are no longer replaced.
         self.is_draining = False
         self.calls_per_process = 1
+        #: The most calls to lease for one process. Those that it does not live to run return to their queue.
+        lifetime = settings["max_tasks_per_child"] or sys.maxsize
+        self.window = max(min(lifetime // 4, _MAX_WINDOW), 1) if _task_journal.IS_SUPPORTED else 1
         #: What the newest process has reported: its `async` tasks, and whether the app collects failures.
         self.async_tasks: set[str] = set()
         self.has_listeners = False
@@ -51,8 +57,8 @@ class Pool:
         finally:
             await cancel(*starts)
 
-    def group_of(self, job: LeasedJob) -> Optional[Group]:
-        """Returns `None` for a job that needs a process to itself."""
+    def group_of(self, request: Mapping[str, Any]) -> Optional[Group]:
+        """Returns `None` for a call that needs a process to itself."""
         return None
 
     def slots(self, jobs: int) -> int:
@@ -60,7 +66,13 @@ class Pool:
         return self.size
 
     async def take(self, group: Optional[Group]) -> Optional[TaskProcess]:
+        return self.take_now(group)
+
+    def take_now(self, group: Optional[Group]) -> Optional[TaskProcess]:
         return self._take_idle()
+
+    def calls_left(self, process: TaskProcess) -> int:
+        return max((self._settings["max_tasks_per_child"] or sys.maxsize) - process.tasks_run, 1)
 
     def _take_idle(self) -> Optional[TaskProcess]:
         while self._idle:

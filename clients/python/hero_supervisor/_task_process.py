@@ -12,14 +12,15 @@ import socket
 import subprocess
 import sys
 import threading
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import IO, Any, Optional
 
+from . import _task_journal
 from ._outcome import Outcome, log
-from ._output import Output
+from ._output import Sink
 from ._process_group import wait_for_members, warn_of_members
 from ._sharing.calls import SharedCalls
-from ._task_channel import Decoder
+from ._task_channel import Decoder, frame
 from ._task_signals import INTERRUPT, WAKE
 
 _READ_BYTES = 64 << 10
@@ -53,6 +54,10 @@ class TaskProcess(asyncio.BufferedProtocol):
         with channel, open(lifeline, "rb"), contextlib.ExitStack() as always, contextlib.ExitStack() as on_failure:
             on_failure.callback(os.close, self._lifeline)
             on_failure.callback(self._socket.close)
+            self._journal = _task_journal.JournalReader() if _task_journal.IS_SUPPORTED else None
+            if self._journal:
+                on_failure.callback(self._journal.close)
+                inherited["journal"] = self._journal.descriptor
             if settings.get("async_concurrency"):
                 # This pipe replaces the other two while calls share the process.
                 stray, inherited["stray"] = os.pipe()
@@ -69,9 +74,15 @@ class TaskProcess(asyncio.BufferedProtocol):
             on_failure.pop_all()
         assert self._process.stdout and self._process.stderr
         self._pipes.update(stdout=self._process.stdout, stderr=self._process.stderr)
-        self._output: Optional[Output] = None
+        self._output: Optional[Sink] = None
+        #: The outputs of a window's calls, until `close_window`. The pipes are not read meanwhile.
+        self._window: Sequence[Sink] = ()
+        self._finished: list[Outcome] = []
+        self._paused: set[str] = set()
+        #: Whether the journal may have the outcome of the call that is running.
+        self._may_be_journaled = False
         self._buffer, self._decoder = bytearray(_READ_BYTES), Decoder()
-        self._unsent: list[str] = []
+        self._unsent: list[Mapping[str, Any]] = []
         self.shared = SharedCalls(self._send_soon, self._kill, self._grace)
         #: The failures that the process could not log before it died, and whether it has logged an interruption.
         self.deaths: list[dict[str, Any]] = []
@@ -105,23 +116,61 @@ class TaskProcess(asyncio.BufferedProtocol):
         self._has_started = True
         return first
 
-    def run(self, request: Mapping[str, Any], output: Optional[Output]) -> asyncio.Future[Outcome]:
+    def run(self, request: Mapping[str, Any], output: Optional[Sink]) -> asyncio.Future[Outcome]:
         self._output, self._response = output, self._loop.create_future()
         if output:
             self.shared.admit(output)
         self._send(request)
         return self._response
 
+    def run_window(
+        self, requests: Sequence[Mapping[str, Any]], outputs: Sequence[Sink], deadline: float
+    ) -> asyncio.Future[Outcome]:
+        """Runs calls in order. The response is about the first that is not among the result of `close_window`.
+
+        :param deadline: the `time.monotonic` time after which no further call starts.
+        """
+        assert self._journal
+        self._journal.clear()
+        for output in outputs:
+            self.shared.admit(output)
+        self._window = outputs
+        return self.run({"window": requests, "deadline": deadline}, None)
+
+    def close_window(self) -> list[Outcome]:
+        """Returns the outcomes of the calls that have succeeded. Call it after the deadline, or after the response."""
+        self._read_journal()
+        finished, self._finished = self._finished, []
+        return finished
+
+    def _read_journal(self) -> None:
+        if not (self._window and self._journal):
+            return
+        outputs, self._window, self._may_be_journaled = self._window, (), True
+        self._finished, stdout, stderr = self._journal.read(), 0, 0
+        for outcome, output in zip(self._finished, outputs):
+            self._output = output
+            stdout_end, stderr_end = outcome.pop("unread")
+            if stdout_end > stdout:
+                stdout += self._read("stdout", stdout_end - stdout)
+            if stderr_end > stderr:
+                stderr += self._read("stderr", stderr_end - stderr)
+            self._note_usage(outcome)
+        self.tasks_run += len(self._finished)
+        self._output = outputs[len(self._finished)]
+        while self._paused:
+            self._watch(self._paused.pop())
+
     def _send(self, *messages: Mapping[str, Any]) -> None:
-        lines, self._unsent = [*self._unsent, *map(json.dumps, messages)], []
-        if lines and self.is_usable:
-            self._transport.write("\n".join(lines).encode() + b"\n")
+        messages, self._unsent = (*self._unsent, *messages), []
+        if messages and self.is_usable:
+            self._transport.write(frame(messages))
 
     def _send_soon(self, message: Mapping[str, Any]) -> None:
         """Calls that start together wake the child once."""
         if not self._unsent:
             self._loop.call_soon(self._send)
-        self._unsent.append(json.dumps(message))
+        self._unsent.append(message)
 
     def _kill(self) -> None:
         self.is_usable = False
@@ -184,14 +233,31 @@ class TaskProcess(asyncio.BufferedProtocol):
         if "warning" in message:
             log.warning("%s", message["warning"])
             return
-        self._cpu_seconds = message.pop("total_cpu_seconds", 0)
         if "undone_after_sharing" in message:
+            self._cpu_seconds = message["total_cpu_seconds"]
             self.undone += message["undone_after_sharing"]
             return
-        self.resident_bytes = message.pop("resident_bytes", 0)
+        self._read_journal()
+        if _task_journal.WINDOW_OVER in message:
+            message = self._late_outcome() or message
+        if _task_journal.WINDOW_OVER in message:
+            self._output = None
+        else:
+            self._note_usage(message)
         self.is_spent = message.pop("is_spent", False) or self.shared.has_too_many_secrets
         self.tasks_run += self._output is not None and "is_unknown" not in message
         self._respond(message)
+
+    def _note_usage(self, outcome: Outcome) -> None:
+        self._cpu_seconds = outcome.pop("total_cpu_seconds", 0)
+        self.resident_bytes = outcome.pop("resident_bytes", 0)
+
+    def _late_outcome(self) -> Optional[Outcome]:
+        """Returns the outcome of a call that has succeeded since its window was closed."""
+        for outcome in self._journal.read() if self._may_be_journaled and self._journal else ():
+            del outcome["unread"]
+            return outcome
+        return None
 
     def _retire(self) -> None:
         self.is_usable = False
@@ -204,7 +270,7 @@ class TaskProcess(asyncio.BufferedProtocol):
             for _ in range(_PIPE_BYTES // _READ_BYTES):
                 if self._read(name) < _READ_BYTES:
                     break
-        self._output = None
+        self._output, self._may_be_journaled = None, False
         if not self._response.done():
             self._response.set_result(outcome)
 
@@ -213,16 +279,19 @@ class TaskProcess(asyncio.BufferedProtocol):
             self._loop.add_reader(self._pipes[name], self._on_readable, name)
 
     def _on_readable(self, name: str) -> None:
-        if self._output and self._output.is_congested:
+        if self._window:
+            self._loop.remove_reader(self._pipes[name])
+            self._paused.add(name)
+        elif self._output and self._output.is_congested:
             # The full pipe blocks the task until the upload has caught up.
             self._loop.remove_reader(self._pipes[name])
             self._loop.call_later(0.01, self._watch, name)
         else:
             self._read(name)
 
-    def _read(self, name: str) -> int:
+    def _read(self, name: str, size: int = _READ_BYTES) -> int:
         try:
-            data = os.read(self._pipes[name].fileno(), _READ_BYTES)
+            data = os.read(self._pipes[name].fileno(), size)
         except BlockingIOError:
             return 0
         if not data:
@@ -251,6 +320,7 @@ class TaskProcess(asyncio.BufferedProtocol):
         with contextlib.suppress(OSError):  # Calls may have ended just before the process.
             while count := self._socket.recv_into(self._buffer, 0, socket.MSG_DONTWAIT):
                 self.buffer_updated(count)
+        self._read_journal()
         _, status, usage = os.wait4(self._process.pid, 0)
         code = self._process.returncode = os.waitstatus_to_exitcode(status)
         self._ended.set()
@@ -261,9 +331,13 @@ class TaskProcess(asyncio.BufferedProtocol):
             death.update(error=f"the task's process was killed by signal {-code}", cause="signal")
         else:
             death.update(error=f"the task's process exited with status {code}", exit_status=code)
-        self._respond({**outcome, **death})
+        if late := self._late_outcome():
+            self._note_usage(late)
+        self._respond(late or {**outcome, **death})
         self.shared.end_all(death)
         os.close(self._lifeline)
+        if self._journal:
+            self._journal.close()
         for pipe in self._pipes.values():
             self._loop.remove_reader(pipe)
             pipe.close()

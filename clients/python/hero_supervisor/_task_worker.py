@@ -7,20 +7,18 @@ import contextlib
 from collections.abc import Sequence
 from typing import Any, Optional, Union
 
-from . import _outcome, _task_json, _task_unset
 from ._cancelling import cancel
-from ._isolation import Threads
 from ._outcome import Outcome, log
-from ._sharing.calls import SharedCall
+from ._reports import Reports
 from ._sharing.transport import PacedTransport
-from ._task_call import make_request
 from ._task_failures import KEY_ADVICE
+from ._task_lease import Item, LeasedCall
 from ._task_pool import Pool
 from ._task_process import TaskProcess
+from ._task_windows import Windows
 from .errors import HeroError, NotFound, Unauthorized
 from .tasks import EXECUTOR
-from .types import LeasedJob
-from .worker import Worker
+from .worker import Worker, _Execution, _Work
 
 #: Bounds the warnings if tasks keep setting variables with new names.
 _MAX_UNDONE = 100
@@ -37,6 +35,7 @@ class TaskWorker(Worker):
         self._shares = pool.calls_per_process > 1
         if self._shares:
             self._client._calls._transport = PacedTransport(self._client._calls._transport)
+        self._reports, self._windows = Reports(self._client._calls, self), Windows(self)
         #: The unknown tasks that have been logged.
         self._unknown: set[str] = set()
         #: The undone changes that have been logged.
@@ -77,7 +76,19 @@ class TaskWorker(Worker):
             log.warning("unknown task %.200r; leaving its calls to other workers for %g s", name, self._unknown_wait)
         return {**outcome, "decline_seconds": self._unknown_wait}
 
-    def note_undone(self, who: str, changes: list[str]) -> None:
+    def note_changes(self, process: TaskProcess, outcome: Outcome) -> str:
+        """Takes from an outcome what a process says about itself, and returns the task's name if that is included."""
+        name: str = outcome.pop("task", "")
+        if outcome.pop("is_async", False):
+            self.pool.async_tasks.add(name)
+        if process.undone:
+            self._note_undone("an async task", process.undone)
+            process.undone = []
+        if undone := outcome.pop("undone", None):
+            self._note_undone(f"task {name}", undone)
+        return name
+
+    def _note_undone(self, who: str, changes: list[str]) -> None:
         """Code that sets something up only once, such as a lazy import, would otherwise lose it silently."""
         if len(self._undone) < _MAX_UNDONE and (new := [change for change in changes if change not in self._undone]):
             self._undone.update(new)
@@ -85,11 +96,50 @@ class TaskWorker(Worker):
             what = ", ".join(new)
             log.warning("%s changed %s, which was undone; if later tasks need it, %s", who, what, advice)
 
-    def _slots(self) -> int:
-        return self.pool.slots(len(self._jobs))
+    @property
+    def is_ending(self) -> bool:
+        return self._is_stopping or self._is_cancelling
 
-    def _next_request(self) -> dict[str, Any]:
-        return {} if self._shares and self._free_slots() < 0 else super()._next_request()
+    def start_work(self, call: LeasedCall, execution: _Execution, has_begun: bool = False) -> None:
+        """Has a call watched and reported by itself."""
+        work = _Work(self._client, call.item, call.since, execution, self._hold, call.full_output(), self)
+        self._start_work(work, has_begun)
+
+    def _start(self, item: Item, since: float) -> None:
+        self._windows.start([item], since)
+
+    def _start_leased(self, runner: str, items: Sequence[Item], since: float) -> None:
+        firsts = [index for index, item in enumerate(items) if "follows" not in item]
+        for first, end in zip(firsts, [*firsts[1:], len(items)]):
+            self._windows.start(items[first:end], since)
+        if self._rotation:
+            self._rotation.note_served(runner)
+
+    def _request_for_slots(self, count: int) -> Optional[dict[str, Any]]:
+        """Returns the fetch for slots that become free with their reports."""
+        runner = self._rotation.next_runner() if self._rotation else self._runners[0]
+        count += min(self._free_slots(), 0) if self._shares else 0
+        if self.is_ending or runner is None or count <= 0:
+            return None
+        return {**self._request(runner), "max": count, "window": self.pool.window}
+
+    def _expects_end_within(self, seconds: float) -> bool:
+        return self._windows.has_started_within(seconds)
+
+    def _occupied_slots(self) -> tuple[int, int]:
+        held = len(self._windows.held)
+        return len(self._jobs) + self._windows.slots + held, len(self._held) + held
+
+    def _slots(self) -> int:
+        return self.pool.slots(self._occupied_slots()[0])
+
+    def _is_busy(self) -> bool:
+        return super()._is_busy() or self._windows.is_busy
+
+    def _give_up_held(self, seconds: Optional[float]) -> None:
+        super()._give_up_held(seconds)
+        for window in self._windows.held:
+            window.give_up_after(window.lease_seconds if seconds is None else seconds)
 
     async def _check_runners(self) -> None:
         limit, wanted = 0, self._concurrency * self.pool.calls_per_process
@@ -117,99 +167,3 @@ class TaskWorker(Worker):
 
     def _executor_names(self) -> list[str]:
         return [EXECUTOR]
-
-    def _execution(self, executor: str, threads: Threads) -> _TaskExecution:
-        return _TaskExecution(self)
-
-
-class _TaskExecution:
-    """One call of a task. See `worker._Execution`."""
-
-    needs_task = False
-    never_retry: Outcome = {"retry": False}
-
-    def __init__(self, worker: TaskWorker) -> None:
-        self._worker = worker
-        #: Held while the task runs.
-        self._running: Union[TaskProcess, SharedCall, None] = None
-        self._verdict: Optional[Outcome] = None
-        self.is_cancelled = self.has_started = self.wants_next = self._has_lost_lease = False
-
-    async def run(self, job: LeasedJob) -> Optional[Outcome]:
-        pool = self._worker.pool
-        group = pool.group_of(job)
-        process = None if self.is_cancelled else await pool.take(group)
-        if not process or self.is_cancelled or not process.is_usable:
-            if process:
-                pool.give_back(process)
-            return self._verdict
-        request, self.has_started = _request(job, self._worker._name), True
-        if group:
-            self._running = call = process.shared.start(request, group.variables, job._written)
-            response = call.response
-        else:
-            self._running, response = process, process.run(request, job._written)
-        timer = asyncio.get_running_loop().call_later(job.timeout, self._time_out, job) if job.timeout else None
-        outcome = await response
-        if timer:
-            timer.cancel()
-        self._running, self.wants_next = None, pool.give_back(process)
-        name, is_unlogged = outcome.pop("task", None), outcome.pop("is_unlogged", False)
-        if outcome.pop("is_async", False):
-            pool.async_tasks.add(name)
-        if process.undone:
-            self._worker.note_undone("an async task", process.undone)
-            process.undone = []
-        if undone := outcome.pop("undone", None):
-            self._worker.note_undone(f"task {name}", undone)
-        is_interrupted = outcome.pop("is_interrupted", False) if group else self.is_cancelled and not process.is_usable
-        if self._verdict:
-            outcome = {**_outcome.usage(outcome), **self._verdict}
-        # An interrupted call runs again, unless it has only one attempt.
-        if is_unlogged and pool.has_listeners and (self._verdict or not is_interrupted or job.max_attempts == 1):
-            known = {"identity": request["identity"], "max_attempts": job.max_attempts}
-            end = {"error": outcome["error"], "cause": self._cause} if is_interrupted else outcome
-            process.deaths.append({**known, "task": _task_json.task_name(job.payload), "outcome": end})
-        if is_interrupted and not self._verdict:
-            return None
-        return self._final_outcome(job, name, outcome)
-
-    def _final_outcome(self, job: LeasedJob, name: str, outcome: Outcome) -> Outcome:
-        if "success" in outcome:
-            masked = job._written.mask.json(_task_unset.from_text(outcome["success"]))
-            outcome["success"] = _task_unset.to_text(masked)
-            log.debug("job %s completed", job.id)
-            return outcome
-        outcome["error"] = _outcome.error_text(job, outcome["error"])
-        if outcome.pop("is_unknown", False) and self._worker._unknown_wait:
-            return self._worker.decline(name, outcome)
-        log.warning("job %s failed: %.200s%s", job.id, outcome["error"], f" (task {name})" if name else "")
-        return outcome
-
-    def cancel(self, verdict: Optional[Outcome] = None) -> None:
-        self._verdict, self.is_cancelled = self._verdict or verdict, True
-        if self._running:
-            self._running.terminate(self._cause)
-
-    def kill_after(self, seconds: float) -> None:
-        self._has_lost_lease = True
-        if self._running:
-            self._running.kill_after(seconds)
-
-    def _time_out(self, job: LeasedJob) -> None:
-        self.cancel({"error": f"timed out after {float(job.timeout)} s", "cause": "timeout"})
-
-    @property
-    def _cause(self) -> str:
-        """Why the call was cancelled."""
-        return self._verdict.get("cause", "stopped") if self._verdict and not self._has_lost_lease else "interrupted"
-
-
-def _request(job: LeasedJob, worker: str) -> dict[str, Any]:
-    return {
-        **make_request(job, job.attempt, worker),
-        "secret_names": getattr(job.env_vars, "secret_names", ()),
-        "args": job.args or [],
-        "workspace": job.workspace and str(job.workspace),
-        "stdin": job.stdin and str(job.stdin),
-    }

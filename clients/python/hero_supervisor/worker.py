@@ -15,7 +15,7 @@ import time
 from collections.abc import Awaitable, Mapping, Sequence
 from typing import Any, Callable, Optional, Protocol, TypeVar, Union
 
-from . import _outcome, _task_secrets
+from . import _outcome, _reports, _task_secrets
 from ._async.calls import AsyncCalls
 from ._async.client import AsyncClient
 from ._cancelling import cancel
@@ -23,7 +23,6 @@ from ._execution import Execution
 from ._isolation import STOP_SIGNALS, Threads, detached_forks, run_loop
 from ._masking import Mask, SecretVariables
 from ._output import Output
-from ._reports import MAX_REPORTS, Reports
 from ._rotation import Rotation
 from ._workspace import Workspace
 from .errors import HeroError, NotFound, OwnerUnreachable, RPCError, WrongState, is_permanent
@@ -73,6 +72,18 @@ class _Execution(Protocol):
 
     def kill_after(self, seconds: float) -> None:
         """Limits the time that cancelled code has to clean up."""
+
+
+class _Refilling(Protocol):
+    """A worker that leases a slot's next jobs with its report."""
+
+    _reports: _reports.Reports
+
+    def _request_for_slots(self, count: int) -> Optional[dict[str, Any]]:
+        ...
+
+    def _start_leased(self, runner: str, items: Sequence[Mapping[str, Any]], since: float) -> None:
+        ...
 
 
 class Worker:
@@ -131,7 +142,6 @@ class Worker:
         self._jobs: dict[asyncio.Task[None], _Work] = {}
         #: Those of `_jobs` that have ended and outlived their lease, and only wait to be reported.
         self._held: set[_Work] = set()
-        self._reports = Reports(self._client, self._count_recent_jobs)
         self._is_stopping = False
         self._is_cancelling = False
         self._slot_freed: Optional[asyncio.Future[None]] = None
@@ -199,21 +209,34 @@ class Worker:
                     log.error("cannot fetch jobs: %s", fetcher.exception())
                 if self._jobs:
                     log.info("waiting for %d running jobs", len(self._jobs))
-                while self._jobs:
-                    for work in self._held:
-                        work.give_up_after(work.lease_seconds)
-                    await asyncio.wait(self._jobs, timeout=_PAUSE)
+                while self._is_busy():
+                    self._give_up_held(None)
+                    await self._wait_for_jobs()
             finally:
                 self._is_cancelling = True
                 await cancel(fetcher)
                 await cancel(watcher)
                 for work in self._jobs.values():
-                    work.give_up_after(0 if work in self._held else _LAST_REPORT_SECONDS)
+                    work.give_up_after(_LAST_REPORT_SECONDS)
                     work.interrupt()
                     log.info("cancelling job %s", work.job.id)
-                await asyncio.gather(*self._jobs, return_exceptions=True)
+                self._give_up_held(0)
+                while self._is_busy():
+                    await self._wait_for_jobs()
+                    self._give_up_held(_LAST_REPORT_SECONDS)
                 await self._client.close()
         fetcher.result()
+
+    def _is_busy(self) -> bool:
+        return bool(self._jobs)
+
+    async def _wait_for_jobs(self) -> None:
+        await (asyncio.wait(self._jobs, timeout=_PAUSE) if self._jobs else asyncio.sleep(0.01))
+
+    def _give_up_held(self, seconds: Optional[float]) -> None:
+        """:param seconds: `None` for the length of each lease."""
+        for work in self._held:
+            work.give_up_after(work.lease_seconds if seconds is None else seconds)
 
     async def _fetch_and_start(self) -> None:
         if len(self._runners) > 1:
@@ -231,8 +254,15 @@ class Worker:
                 self._start(item, since)
 
     def _start(self, item: Mapping[str, Any], since: float) -> None:
-        work = self._work(item, since)
-        task = asyncio.ensure_future(self._run_slot(work))
+        execution = Execution(self._executors[item["job"]["executor"]], self._threads)
+        self._start_work(_Work(self._client, item, since, execution, self._hold))
+
+    def _start_work(self, work: _Work, has_begun: bool = False) -> None:
+        if self._is_cancelling or self._is_stopping and not has_begun:
+            work.interrupt()
+        if self._is_cancelling:
+            work.give_up_after(_LAST_REPORT_SECONDS)
+        task = asyncio.ensure_future(work.run())
         self._jobs[task] = work
         task.add_done_callback(self._free_slot)
 
@@ -242,7 +272,12 @@ class Worker:
 
     def _free_slots(self) -> int:
         """Beyond `_MAX_HELD`, held reports keep their slots, which bounds their number without dropping any."""
-        return self._slots() - len(self._jobs) + min(len(self._held), _MAX_HELD)
+        occupied, held = self._occupied_slots()
+        return self._slots() - occupied + min(held, _MAX_HELD)
+
+    def _occupied_slots(self) -> tuple[int, int]:
+        """Also returns how many of them only hold a report."""
+        return len(self._jobs), len(self._held)
 
     def _slots(self) -> int:
         return self._concurrency
@@ -272,50 +307,11 @@ class Worker:
                         if found["state"] == "stop":
                             running[found["lease"]].stop()
 
-    async def _run_slot(self, work: _Work) -> None:
-        """Runs a job, and then each job that is leased with the previous one's report."""
-        this = asyncio.current_task()
-        assert this
-        while following := await work.run():
-            if self._rotation:
-                self._rotation.note_served(work.next_runner)
-            previous, work = work, self._work(*following)
-            del self._jobs[this]
-            self._jobs[this] = work
-            if previous in self._held:  # The slot was given away while the report was in flight.
-                self._held.remove(previous)
-                work.interrupt()
-
-    def _work(self, item: Mapping[str, Any], since: float) -> _Work:
-        execution = self._execution(item["job"]["executor"], self._threads)
-        work = _Work(self._client, item, since, execution, self._next_request, self._reports, self._hold)
-        if self._is_stopping or self._is_cancelling:
-            work.interrupt()
-        if self._is_cancelling:
-            work.give_up_after(_LAST_REPORT_SECONDS)
-        return work
-
-    def _count_recent_jobs(self, seconds: float) -> int:
-        """Counts no more than fit into one batch of reports."""
-        since, count = time.monotonic() - seconds, 0
-        for work in reversed(self._jobs.values()):
-            if work.received <= since or count == MAX_REPORTS:
-                break
-            count += 1
-        return count
-
-    def _execution(self, executor: str, threads: Threads) -> _Execution:
-        return Execution(self._executors[executor], threads)
-
     def _executor_names(self) -> list[str]:
         return list(self._executors)
 
     def _request(self, runner: str) -> dict[str, Any]:
         return {"runner": runner, "worker": self._name, "executors": self._executor_names(), "features": _FEATURES}
-
-    def _next_request(self) -> dict[str, Any]:
-        runner = self._rotation.next_runner() if self._rotation else self._runners[0]
-        return {} if self._is_stopping or runner is None else {"next": self._request(runner)}
 
     async def _fetch_from(self, calls: AsyncCalls, runner: str, count: int, wait: int) -> list[Mapping[str, Any]]:
         params = {**self._request(runner), "max": min(count, _MAX_FETCH), "wait_seconds": wait}
@@ -375,15 +371,18 @@ class _Work:
         item: Mapping[str, Any],
         since: float,
         execution: _Execution,
-        next_request: Callable[[], Mapping[str, Any]],
-        reports: Reports,
         on_held: Callable[[_Work], None],
+        output: Optional[Output] = None,
+        refilling: Optional[_Refilling] = None,
     ) -> None:
-        """:param on_held: called once the code has ended and the lease has run out, if the report is still due."""
-        self.received = time.monotonic()
-        self._reports = reports
+        """
+        :param on_held: called once the code has ended and the lease has run out, if the report is still due.
+        :param output: that of a job that may have begun to write.
+        """
+        self._received = time.monotonic()
+        self._refilling = refilling
         secrets = item.get("secrets", {})
-        self._output = Output(item["max_output_bytes"], Mask(secrets.values()))
+        self._output = output or Output(item["max_output_bytes"], Mask(secrets.values()))
         self._inline_limit: int = item["max_inline_output_bytes"]
         #: The output that goes with the report, which saves a call and its commit.
         self._inline_output: Optional[dict[str, str]] = None
@@ -395,10 +394,7 @@ class _Work:
             job["env_vars"].add_secrets(secrets)
         self.job = LeasedJob.read({"traceparent": job["env_vars"].get("TRACEPARENT"), **job})
         self._execution = execution
-        self._next_request = next_request
-        #: The runner whose job the report has asked for.
-        self.next_runner = ""
-        self._following: Optional[tuple[Mapping[str, Any], float]] = None
+        self._has_refilled = False
         self._client = client
         self.lease_seconds: float = item["lease_seconds"]
         self._lease = _Lease(item["lease"], self.lease_seconds, since)
@@ -415,8 +411,7 @@ class _Work:
         self._renewer: Optional[asyncio.Task[None]] = None
         self._uploader: Optional[asyncio.Task[None]] = None
 
-    async def run(self) -> Optional[tuple[Mapping[str, Any], float]]:
-        """Returns the job that was leased with the report, if any, and when it was requested."""
+    async def run(self) -> None:
         if self._lease.remaining <= 0:
             await self._renew()  # The fetch took so long that the lease may have expired.
         job = self.job
@@ -443,7 +438,6 @@ class _Work:
             for task in self._renewer, self._uploader:
                 if task:
                     await cancel(task)
-        return self._following
 
     async def _execute(self, job: LeasedJob) -> Optional[_outcome.Outcome]:
         outcome = await self._execution.run(job)
@@ -621,23 +615,23 @@ class _Work:
                 await self._report({**smaller, **(self._execution.never_retry if "success" in outcome else {})})
 
     async def _finish(self, outcome: _outcome.Outcome) -> None:
-        wants_next = self._execution.wants_next and not self._following and not self._is_held
-        report = {**outcome, **(self._next_request() if wants_next and _outcome.ADVICE.isdisjoint(outcome) else {})}
-        since = time.monotonic()
-        if "next" in report:
-            self.next_runner = report["next"]["runner"]
-        if not self._is_lost:
-            params = {"lease": self._lease.text, **report}
-            if self._inline_output:
-                params["output"] = self._inline_output
-            is_recorded, leased = await self._reports.finish(params, self.job.payload, since - self.received)
-            if leased:
-                self._following = leased[0], since
-            if is_recorded:
-                return
-        leased = await self._call_finish(report)
-        if "next" in report and leased:
-            self._following = leased[0], since
+        wants_next = self._execution.wants_next and not (self._has_refilled or self._is_held or self._is_lost)
+        worker = self._refilling if wants_next and _outcome.ADVICE.isdisjoint(outcome) else None
+        if worker and "success" in outcome:
+            report = {**outcome, "lease": self._lease.text, "output": self._inline_output}
+            if _reports.may_share_call(report):
+                self._has_refilled = True
+                if await worker._reports.finish(report, time.monotonic() - self._received):
+                    return
+                worker = None
+        request, since = worker and worker._request_for_slots(1), time.monotonic()
+        if not (worker and request):
+            await self._call_finish(outcome)
+            return
+        del request["window"]
+        if items := await self._call_finish({**outcome, "next": request}):
+            self._has_refilled = True
+            worker._start_leased(request["runner"], items, since)
 
     async def _call_finish(self, params: Mapping[str, Any]) -> Any:
         if self._inline_output:
@@ -655,7 +649,9 @@ class _Work:
             if isinstance(error, WrongState) or "output_times" not in params:
                 raise
         # The times may have made the request too large.
-        return await self._call("work.finish", {name: value for name, value in params.items() if name != "output_times"})
+        return await self._call(
+            "work.finish", {name: value for name, value in params.items() if name != "output_times"}
+        )
 
     async def _release(self) -> None:
         """Gives the job back. If it has partly run and must not start twice, the node fails it."""

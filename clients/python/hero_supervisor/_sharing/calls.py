@@ -10,14 +10,14 @@ from typing import Any, Callable
 
 from .._masking import Mask, MaskedStream
 from .._outcome import Outcome, log
-from .._output import Output
+from .._output import Sink
 
 #: A process that has seen more forms of secrets is replaced, since all of them are masked for as long as it lives.
 _MAX_PATTERNS = 10_000
 
 
 class SharedCall:
-    def __init__(self, calls: SharedCalls, number: int, job_id: str, output: Output) -> None:
+    def __init__(self, calls: SharedCalls, number: int, job_id: str, output: Sink) -> None:
         self._calls, self._number, self._job_id, self.output = calls, number, job_id, output
         self.response: asyncio.Future[Outcome] = asyncio.get_running_loop().create_future()
         self.is_cancelled = False
@@ -50,19 +50,18 @@ class SharedCalls:
     def has_too_many_secrets(self) -> bool:
         return len(self._mask.patterns) > _MAX_PATTERNS
 
-    def start(self, request: Mapping[str, Any], variables: Mapping[str, str], output: Output) -> SharedCall:
+    def start(self, request: Mapping[str, Any], variables: Mapping[str, str], output: Sink) -> SharedCall:
         number = next(self._numbers)
         call = self._running[number] = SharedCall(self, number, request["identity"]["HERO_JOB_ID"], output)
         self.admit(output)
         self.send({**request, "call": number, "variables": variables})
         return call
 
-    def admit(self, output: Output) -> None:
+    def admit(self, output: Sink) -> None:
         """Masks the secrets of all earlier calls in a log, since their threads and subprocesses may still write."""
-        self._mask.patterns |= output.mask.patterns
-        output.mask_streams_with(self._mask)
+        output.share_mask(self._mask)
 
-    def write(self, number: int, stream: str, data: bytes) -> Output | None:
+    def write(self, number: int, stream: str, data: bytes) -> Sink | None:
         """Returns the output that has received the data, unless the call has ended."""
         if call := self._running.get(number):
             call.output.write(stream, data)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import resource
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Optional
 
@@ -18,7 +19,6 @@ from .._task_pool import Group, Pool
 from .._task_process import TaskProcess
 from .._task_schedules import EXPIRY_VARIABLE
 from ..task_options import HANDLER_VARIABLE, RETRY_VARIABLE, RUN_AFTER_VARIABLE
-from ..types import LeasedJob
 
 #: These belong to one call. They are neither compared nor set in its process.
 _OWN_VARIABLES = {"TRACEPARENT", EXPIRY_VARIABLE, HANDLER_VARIABLE, RETRY_VARIABLE, RUN_AFTER_VARIABLE}
@@ -39,6 +39,7 @@ class SharingPool(Pool):
     def __init__(self, settings: dict[str, Any]) -> None:
         super().__init__(settings)
         self.calls_per_process = settings["async_concurrency"]
+        self.window = 1  # Each call has a slot of its own, and many slots are reported together.
         self._shared: dict[TaskProcess, _Load] = {}
         self._waiting: dict[asyncio.Future[TaskProcess], Optional[Group]] = {}
         #: How many jobs the worker may fetch in the hope that they can share a process.
@@ -50,12 +51,15 @@ class SharingPool(Pool):
         with contextlib.suppress(ValueError, OSError):
             resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
 
-    def group_of(self, job: LeasedJob) -> Optional[Group]:
-        if job.args or job.workspace or job.stdin or _task_json.task_name(job.payload) not in self.async_tasks:
+    def group_of(self, request: Mapping[str, Any]) -> Optional[Group]:
+        if request["args"] or request["workspace"] or request["stdin"]:
             return None
-        secrets = job.secret_env or {}
-        variables = {name: text for name, text in job.env_vars.items() if name in secrets or name not in _OWN_VARIABLES}
-        return Group(variables, set(secrets))
+        if _task_json.task_name(request["payload"]) not in self.async_tasks:
+            return None
+        secrets, variables = request["secret_names"], request["env"].items()
+        return Group(
+            {name: text for name, text in variables if name in secrets or name not in _OWN_VARIABLES}, {*secrets}
+        )
 
     def slots(self, jobs: int) -> int:
         if self._waiting:
@@ -64,6 +68,9 @@ class SharingPool(Pool):
         for process, load in self._shared.items():
             certain, room = certain + load.calls - 1, room + self._room(process)
         return certain + min(room, self._lookahead, 2 * jobs)
+
+    def take_now(self, group: Optional[Group]) -> Optional[TaskProcess]:
+        return self._place(group)
 
     async def take(self, group: Optional[Group]) -> Optional[TaskProcess]:
         if process := self._place(group):
