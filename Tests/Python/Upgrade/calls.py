@@ -45,6 +45,13 @@ def forwarded(entry, owner, name):
     expect(call("work.output", lease=lease, stderr="progress"), True)
     call("work.finish", lease=lease, success="done")
     expect(call("job.result", job_id=triggered), {"success": "done"})
+    if "result" in entry.respond("work.exchange", {"reports": []}):
+        first = f"{name}-listed"
+        call("jobs.submit", jobs=[job(first, name)])
+        report = {"lease": call("work.fetch", runner=name, worker="w", wait_seconds=60)[0]["lease"], "success": "done"}
+        request = {"runner": name, "worker": "w", "window": 8}
+        expect(call("work.exchange", reports=[report], next=request)["refused"], [])
+        expect(call("job.result", job_id=first), {"success": "done"})
     call("schedule.delete", name=name)
     call("remove_runner", actor_id=name)
 

@@ -168,6 +168,54 @@ class Leases(Feature):
         self.finish()
 
 
+class ShortJobs(Feature):
+    """A worker holds a window during the event, in the runner's only slot."""
+
+    title = "A backlog of short jobs"
+    settings, is_busy = Leases.settings, True
+
+    def exchange(self, completed, released=()):
+        reports = [{"lease": work["lease"], "success": "done", "seconds": 0.0001} for work in completed]
+        reports += [{"lease": work["lease"], "released": True} for work in released]
+        request = {"runner": self.runner, "worker": "w", "executors": ["shell"], "window": 4}
+        result = self.call("work.exchange", reports=reports, next=request)
+        assert result["refused"] == []
+        self.completed += [work["job"]["id"] for work in completed]
+        return result["jobs"]
+
+    def submit_up_to(self, count):
+        jobs = [self.job(number) for number in range(len(self.stored), count)]
+        self.stored += [outcome["id"] for outcome in self.call("jobs.submit", jobs=jobs)] if jobs else []
+
+    def arrange(self):
+        self.completed, self.window = [], []
+
+        def holds_a_window():
+            if len(self.stored) < len(self.completed) + 12:
+                self.submit_up_to(len(self.completed) + 30)
+            self.window = self.exchange(self.window)
+            return len(self.window) == 4
+
+        wait_for("a window", lambda: any(holds_a_window() for _ in range(10)))
+
+    def states(self):
+        return {each["state"] for each in self.call("work.renew", leases=[work["lease"] for work in self.window])}
+
+    def check(self):
+        assert self.states() == {"active"} and self.exchange([]) == []
+        self.drain(self.exchange(self.window[:2], self.window[2:]))
+        assert [self.get(number)["attempt"] for number in range(len(self.stored))] == [1] * len(self.stored)
+
+    def check_reset(self):
+        assert self.states() == {"lost"}
+        self.drain([])
+
+    def drain(self, window):
+        while len(self.completed) < len(self.stored):
+            window = self.exchange(window or wait_for("a lease", lambda: self.exchange([])))
+        assert self.completed == self.stored
+
+
 class Running(Feature):
     title = ON_OWNER
     is_busy = True
