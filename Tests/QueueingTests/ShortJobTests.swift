@@ -22,7 +22,7 @@ struct ShortJobTests {
   }
 
   private func tickets(using random: inout SplitMix, priorities: Int) -> [Backlog.Ticket] {
-    (0..<200).map { position in
+    (0..<200).map { (position: Int64) in
       let priority = Int.random(in: 0..<priorities, using: &random)
       var ticket = sampleTicket(position) { $0.priority = priority }
       ticket.runsAlone = Int.random(in: 0..<15, using: &random) == 0

@@ -85,7 +85,7 @@ import Testing
       for name in [own.name, other.name] { await ownership.release(name, to: peer, epoch: 2) }
       await ownership.waitForTransfers(of: [own.name, other.name])
       #expect(await ownership.newOwner(of: own.name) == peer)
-      _ = await other.running[job.id]?.lease?.close(work, by: .released)
+      await close(work, at: other, by: .released)
       let request = TransferRequest(runner: own.name, epoch: 2, receiver: peer)
       let release = try await ownership.giver.release(request).waiting
       #expect(release.offers.map(\.record.job.id) == [job.id])
@@ -99,7 +99,7 @@ import Testing
       await ownership.release(own.name, to: peer, epoch: 2)
       await ownership.waitForTransfers(of: [own.name])
       #expect(await ownership.newOwner(of: own.name) == peer)
-      _ = await other.running[job.id]?.lease?.close(work, by: .finished(WorkOutcome(.success("done"))))
+      await close(work, at: other, by: .finished(WorkOutcome(.success("done"))))
       let hasEnded = await eventually { await ownership.newOwner(of: own.name) == nil }
       #expect(hasEnded)
     }
@@ -115,7 +115,7 @@ import Testing
       _ = try await ownership.acquire([RegisteredRunner(name: own.name, queue: own.queue.name, epoch: 3)], from: nil)
       let queue = try await node.registry.local.runner(own.name).queue
       let isLoaded = await eventually { await queue.unloadedRunners.isEmpty }
-      _ = await other.running[job.id]?.lease?.close(work, by: .released)
+      await close(work, at: other, by: .released)
       let isFound = await eventually { await queue.knows(job.id) }
       #expect(isLoaded && isFound)
     }
@@ -146,4 +146,12 @@ import Testing
     let leased = try await holder.fetch(request)
     return try #require(leased.first).lease
   }
+}
+
+/// Ends a lease, and waits until its runner is done with it.
+private func close(_ lease: WorkLease, at runner: Runner, by end: AttemptEnd) async {
+  guard let work = await runner.running[lease.job]?.lease, await work.close(lease, with: AttemptReport(end)) else {
+    return
+  }
+  await work.waitUntilSettled()
 }

@@ -70,7 +70,7 @@ import Testing
       await store.pause("finish b")
       let removal = Task(executorPreference: context.loop) { try await local.forget(a.runner) }
       await store.waitForStep("finish b")
-      _ = await other.running[a.id]?.lease?.close(lease, by: .released)
+      _ = await other.running[a.id]?.lease?.release(lease)
       #expect(await store.status("a") == .queued)
       // A job that could start again could be queued whenever the running jobs are listed, and vice versa.
       #expect(await other.queue.count == 0)

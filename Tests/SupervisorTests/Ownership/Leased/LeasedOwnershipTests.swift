@@ -70,7 +70,7 @@ import Testing
       let loop = registry.context.loop
       let (work, lease) = try await leaseAndRelease(by: "r", at: registry)
       await store.pause("put back j")
-      let closing = Task(executorPreference: loop) { await work.close(lease, by: .released) }
+      let closing = Task(executorPreference: loop) { await work.release(lease) }
       await store.waitForStep("put back j")
       let removal = Task(executorPreference: loop) { await learnRemoval(at: registry) }
       await loop.yieldToIO()
@@ -85,7 +85,7 @@ import Testing
     try await withRegistry { registry, store in
       let (work, lease) = try await leaseAndRelease(by: "other", at: registry)
       await learnRemoval(at: registry)
-      #expect(await work.close(lease, by: .released))
+      #expect(await work.release(lease))
       #expect(try await store.record(lease.job).result == .error("its runner r was removed"))
     }
   }
@@ -107,7 +107,7 @@ import Testing
   @Test func `a cleanup that cannot read the store is repeated until it has succeeded`() async throws {
     try await withRegistry { registry, store in
       let (work, lease) = try await leaseAndRelease(by: "r", at: registry)
-      #expect(await work.close(lease, by: .released))
+      #expect(await work.release(lease))
       await store.setUnreadable(true)
       await learnRemoval(at: registry)
       await store.setUnreadable(false)
@@ -122,7 +122,7 @@ import Testing
   @Test func `a cleanup that cannot write to the store is repeated until it has succeeded`() async throws {
     try await withRegistry { registry, store in
       let (work, lease) = try await leaseAndRelease(by: "r", at: registry)
-      #expect(await work.close(lease, by: .released))
+      #expect(await work.release(lease))
       await store.refuse("finish j", .unavailable("the database refused it"))
       await learnRemoval(at: registry)
       #expect(await store.status("j") == .queued)
