@@ -97,7 +97,8 @@ final class Committer {
           if case .create(let record) = write { .create(record, nil) } else { .transition(.enqueue(at: .now)) }
         return PendingStep(
           id: write.job.id, kind: kind, number: stepCount, token: .random(in: .min ... .max),
-          caller: StepCaller(index == writes.count - 1 ? .single(last) : nil), isForOwner: isForOwners, key: write.keyClaim,
+          caller: StepCaller(index == writes.count - 1 ? .single(last) : nil), isForOwner: isForOwners,
+          key: write.keyClaim,
           group: stepCount)
       }
       if let error = refusal(of: group[0]) { return group[group.count - 1].refuse(error) }

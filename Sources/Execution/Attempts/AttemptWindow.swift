@@ -64,7 +64,7 @@ package final class AttemptWindow: @unchecked Sendable {
   private func awaitTurn(_ index: Int) async -> Bool {
     if index > 0 { return await turns[index - 1].value() }
     deadline = .now + LeaseWindow.longestTime
-    if count > 1, !isClosed { alarm.set(to: deadline, delay: { $0 - .now }) { [self] in close() } }
+    if count > 1, !isClosed { alarm.set(to: deadline, delay: { $0 - .now }, { [self] in close() }) }
     return true
   }
 

@@ -41,7 +41,8 @@ package actor LeasedWork {
   }
 
   init(
-    _ lease: JobLease, of job: JobID, attempt: Int, timeoutSeconds: Double = 0, timeLeft: Duration? = nil, isResumed: Bool = false,
+    _ lease: JobLease, of job: JobID, attempt: Int, timeoutSeconds: Double = 0, timeLeft: Duration? = nil,
+    isResumed: Bool = false,
     store: any FullJobStore, maxOutputBytes: Int, copy: UploadCopy? = nil, lifecycle: NodeLifecycle = NodeLifecycle(),
     on loop: EventLoop, onEnd: @escaping @Sendable (LeasedWork) -> Void = { _ in }
   ) {

@@ -33,7 +33,9 @@ extension Runner {
   func recordStarts(_ starts: [PlannedStart]) async -> [JobRecord?] {
     let now = Timestamp.now
     let results = await recorder.start(
-      starts.map { JobStep($0.ticket.id, .start(at: now, lease: $0.lease, window: $0.ticket.window), ending: $0.details) })
+      starts.map {
+        JobStep($0.ticket.id, .start(at: now, lease: $0.lease, window: $0.ticket.window), ending: $0.details)
+      })
     var written: [Backlog.Ticket] = []
     for (start, result) in zip(starts, results) {
       guard case .failure(let error) = result else {
@@ -94,7 +96,9 @@ extension Runner {
     let ends = ready.map(\.end)
     let written = await recorder.end(ends) { [self] index in
       // A job that returns to this backlog keeps its slot, so that later jobs do not start before it is requeued.
-      if !ends[index].returns { assumeIsolated { $0.noteAccepted(ends[index].step.transition, of: ends[index].step.id) } }
+      if !ends[index].returns {
+        assumeIsolated { $0.noteAccepted(ends[index].step.transition, of: ends[index].step.id) }
+      }
     }
     var recorded = reports.map { _ in false }
     for case (let (index, end), let record?) in zip(ready, written) {
@@ -119,7 +123,8 @@ extension Runner {
     running[id]?.phase = .ending
     noteForWindows(report, of: record.job)
     let ending = EndDetails(verdict.cause, usage: report.usage, reason: verdict.reason, isOfAttempt: verdict.step.isEnd)
-    return DecidedEnd(record: record, report: report, cause: verdict.cause, step: JobStep(id, verdict.step, ending: ending))
+    return DecidedEnd(
+      record: record, report: report, cause: verdict.cause, step: JobStep(id, verdict.step, ending: ending))
   }
 
   /// Adds what depends on the moment of the write. Returns `nil` if this runner must not write it any more.

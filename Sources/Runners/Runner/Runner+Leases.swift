@@ -183,7 +183,9 @@ extension JobRecord {
   /// - Parameter limit: how many attempts count. The job's `max_attempts` then becomes the number of its last attempt.
   fileprivate func leased(as executed: Job, timeoutSeconds: Double, limit: Int?) -> JobRecord {
     var environment = executed.environment
-    if let trace = executed.options?.trace, environment["TRACEPARENT"] == nil { environment["TRACEPARENT"] = trace.text }
+    if let trace = executed.options?.trace, environment["TRACEPARENT"] == nil {
+      environment["TRACEPARENT"] = trace.text
+    }
     var leased = executed.with(timeoutSeconds: timeoutSeconds, environment: environment)
     let free = interruptions - (isInWindow ? 1 : 0)
     if let limit { leased = leased.changingOptions { $0.retry.maxAttempts = limit + free } }

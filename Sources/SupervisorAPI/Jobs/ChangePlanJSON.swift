@@ -14,7 +14,8 @@ extension ChangePlan {
   func pieces(listsEntries: Bool, on loop: EventLoop) -> Answer.Pieces {
     var pages: [@Sendable () -> [UInt8]] = []
     func add(_ text: String) { pages.append { Array(text.utf8) } }
-    func add<Element: Sendable>(_ start: String, _ elements: [Element], _ encode: @escaping @Sendable (Element) -> JSON) {
+    func add<Element: Sendable>(_ start: String, _ elements: [Element], _ encode: @escaping @Sendable (Element) -> JSON)
+    {
       add("\(start):[")
       for first in stride(from: 0, to: elements.count, by: Self.pageSize) {
         pages.append {

@@ -21,7 +21,9 @@ enum ListedField: String, CaseIterable {
   case arraySize = "array_size"
 
   /// The fields of the views. The others are written only on request.
-  static let standard = allCases.filter { ![ListedField.command, .after, .always, .run, .notRun, .arraySize].contains($0) }
+  static let standard = allCases.filter {
+    ![ListedField.command, .after, .always, .run, .notRun, .arraySize].contains($0)
+  }
 
   /// The fields of the schema `Job` in the API contract, `openrpc.json`, in the order in which they are written.
   static let contract: [ListedField] = [

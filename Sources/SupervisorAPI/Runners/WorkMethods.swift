@@ -81,7 +81,8 @@ extension SupervisorAPI {
         // If the worker dies now, the node's reports must not overtake these.
         if let worker = grant.worker { for end in ends { worker.release(end.lease) } }
         let (refused, jobs) = await registry.leases.exchange(ends, fetching: request, isService: grant.worker != nil)
-        let refusals: [JSON] = invalid + refused.map { ["lease": .string($0.lease.text), "error": JSONRPCError($0.error).json] }
+        let refusals: [JSON] =
+          invalid + refused.map { ["lease": .string($0.lease.text), "error": JSONRPCError($0.error).json] }
         bytes += #"{"refused":"#.utf8
         JSON.array(refusals).write(into: &bytes)
         bytes += #","jobs":"#.utf8
@@ -126,7 +127,8 @@ extension SupervisorAPI {
   private func nextRequest(_ params: Params, _ grant: Grant, takesWindows: Bool) throws(JSONRPCError) -> WorkRequest? {
     guard params.optional("next") != nil else { return nil }
     let next = try params.params("next")
-    try next.refuseOthers(than: ["runner", "worker", "executors", "features", "max"] + (takesWindows ? ["window"] : []))
+    try next.refuseOthers(
+      than: ["runner", "worker", "executors", "features", "max"] + (takesWindows ? ["window"] : []))
     var wanted = try next.workRequest(slots: takesWindows ? Self.maximumLeases : 100)
     wanted.window = try next.optionalInt("window", in: 1...LeaseWindow.maximumJobs) ?? 1
     // A response holds no more jobs than one call can report.
@@ -222,7 +224,8 @@ extension SupervisorAPI {
     return .object(JSONObject(members: members))
   }
 
-  static func lease(_ value: JSON, _ field: @autoclosure () -> String, _ grant: Grant) throws(JSONRPCError) -> WorkLease {
+  static func lease(_ value: JSON, _ field: @autoclosure () -> String, _ grant: Grant) throws(JSONRPCError) -> WorkLease
+  {
     guard let lease = value.stringValue.flatMap(WorkLease.init(text:)) else {
       throw .invalidParams(field: field(), expected: "a lease returned by work.fetch", got: value)
     }

@@ -268,7 +268,8 @@ package actor ClusterWorker {
       mayContinue: { [self] in assumeIsolated { $0.takesWork && !$0.local.catalog[leases[0].runner].isPaused } },
       passSlot: { [self] index in assumeIsolated { $0.passSlot(from: leases[index - 1], to: leases[index]) } },
       deliver: { [self] reports, vacated in
-        await deliver(reports.map { LeaseEnd(leases[$0.index], $0.report) }, vacating: vacated.map { leases[$0] }, to: owner)
+        await deliver(
+          reports.map { LeaseEnd(leases[$0.index], $0.report) }, vacating: vacated.map { leases[$0] }, to: owner)
       })
   }
 
@@ -291,7 +292,9 @@ package actor ClusterWorker {
       return answer ?? LeaseExchange(failing: ends)
     }
     if let (_, slot) = next {
-      begin(answer.recorded.contains(true) || !answer.jobs.isEmpty ? answer.jobs : nil, in: [slot], from: owner, requestedAt: requestedAt)
+      begin(
+        answer.recorded.contains(true) || !answer.jobs.isEmpty ? answer.jobs : nil, in: [slot], from: owner,
+        requestedAt: requestedAt)
     }
     return answer.recorded
   }
@@ -304,7 +307,9 @@ package actor ClusterWorker {
 
   /// Frees the slot of a job whose processes are gone, or reserves it for the runner's next job.
   /// - Returns: the order to send with the report. `begin` must follow.
-  func vacateSlot(of lease: WorkLease, from owner: NodeName, after obstacle: AttemptReport.Obstacle?) -> (WorkOrder, Slot)? {
+  func vacateSlot(of lease: WorkLease, from owner: NodeName, after obstacle: AttemptReport.Obstacle?) -> (
+    WorkOrder, Slot
+  )? {
     guard case .executing(let slot)? = jobs.updateValue(.slotless, forKey: lease) else { return nil }
     if let obstacle { execution.pauseClusterWork(after: obstacle, of: lease.job) }
     guard takesWork, owners[owner] != nil, owners[owner]?.offered[lease.runner]?.isPlain != false,

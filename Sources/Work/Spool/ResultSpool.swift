@@ -161,7 +161,9 @@ package actor ResultSpool {
     _ ends: [LeaseEnd], at holder: any LeaseRecipient, toHolder: @Sendable () async -> LeaseExchange
   ) async -> LeaseExchange {
     // Earlier calls about these leases may await their delivery.
-    guard leases.isEmpty || !ends.contains(where: { leases[$0.lease] != nil }) else { return LeaseExchange(failing: ends) }
+    guard leases.isEmpty || !ends.contains(where: { leases[$0.lease] != nil }) else {
+      return LeaseExchange(failing: ends)
+    }
     for end in ends { reports[end.lease, default: 0] += 1 }
     defer { for end in ends { endReport(of: end.lease) } }
     let copy = DelayedTask(after: Self.patience, on: loop) {
