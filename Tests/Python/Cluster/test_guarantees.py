@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 from guarantees import driver, plans
-from guarantees.features import FEATURES, promises, table
+from guarantees.features import FEATURES, Windows, promises, table
 from guarantees.plans import EVENTS, PAIRED, Plan
 from live_nodes import STORES
 
@@ -59,6 +59,11 @@ def single_events():
 @pytest.mark.parametrize("plan", single_events())
 def test_every_feature(sandbox, new_store, plan):
     driver.play(plan, sandbox, new_store)
+
+
+@pytest.mark.parametrize("plan", single_events())
+def test_a_backlog_of_short_jobs(sandbox, new_store, plan):
+    driver.play(plan, sandbox, new_store, Windows)
 
 
 @pytest.mark.parametrize("plan", [case(Plan.parse(text), text) for text in ALONE])

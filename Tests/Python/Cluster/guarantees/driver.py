@@ -14,8 +14,8 @@ from .work import Work
 OVERLAP = 8
 
 
-def play(plan, sandbox, new_store):
-    work = functools.partial(Features, event=plan.events[0]) if plan.settings == EVERY_FEATURE else Work
+def play(plan, sandbox, new_store, features=Features):
+    work = functools.partial(features, event=plan.events[0]) if plan.settings == EVERY_FEATURE else Work
     scene = Scene(sandbox, new_store, plan, plan.values, work)
     scene.work.arrange()
     played = []

@@ -80,6 +80,10 @@ class Features:
 
     is_confined = False
 
+    @staticmethod
+    def uses(feature):
+        return feature is not jobs.ShortJobs
+
     def __init__(self, scene, event):
         self.scene, self.event, self.runners, kind = scene, event, [], "postgres" if scene.is_shared else "sqlite"
         self.cells = {title: row[event.title] for title, row in promises(kind).items()}
@@ -104,7 +108,9 @@ class Features:
         self.config = {"webhooks": [webhook, webhook | alerts], "jobs": limits}
 
     def arrange(self):
-        self.promised = {FEATURES[title](self.scene): cell for title, cell in self.cells.items()}
+        self.promised = {
+            FEATURES[title](self.scene): cell for title, cell in self.cells.items() if self.uses(FEATURES[title])
+        }
         self.unchecked = list(self.promised)
         for_all(self.promised, lambda feature: feature.arrange())
         self.firings, self.finished = self.find(settings.Firings), self.find(jobs.Finished)
@@ -181,3 +187,17 @@ class Features:
         for_all(kept, lambda feature: feature.check_starts())
         rules = (invariants.a_minority_changes_nothing, invariants.a_blip_moves_no_runner)
         return invariants.violations(self.scene.history, rules)
+
+
+class Windows(Features):
+    """A limit for callers rules out windows, so they meet each event in a cluster without it."""
+
+    @staticmethod
+    def uses(feature):
+        # The events need the other three.
+        return feature in (jobs.ShortJobs, jobs.Finished, jobs.Peers, settings.Firings)
+
+    def __init__(self, scene, event):
+        super().__init__(scene, event)
+        del self.config["jobs"]["max_running_per_caller"]
+        self.overlap_lock.touch()
