@@ -108,6 +108,12 @@ class SharingTests(TaskCase):
         for job in jobs:
             self.assertEqual(tasks.app.get(job.id).result(120)[:35], job.traceparent[:35])
 
+    def test_a_call_with_a_file_gets_its_secrets(self):
+        self.serve()
+        call = self.on(tasks.echo, stdin=b"x", secret_env={"TOKEN": "a"}, max_attempts=1).submit("TOKEN")
+        eventually(call.done, "the call ends")
+        self.assertEqual(call.details().result["success"], '"***"')
+
     def test_the_limit_holds(self):
         self.serve("--async-concurrency", "2")
         calls = self.on(tasks.wait).map([self.gate.name] * 3)

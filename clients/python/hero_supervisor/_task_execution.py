@@ -90,7 +90,7 @@ class TaskExecution:
 
     async def _start(self, job: LeasedJob) -> Optional[Started]:
         files = {"workspace": job.workspace and str(job.workspace), "stdin": job.stdin and str(job.stdin)}
-        pool, request = self._worker.pool, {**self._request, "env": job.env_vars, **files}
+        pool, request = self._worker.pool, {**self._request, "env": dict(job.env_vars), **files}
         group = pool.group_of(request)
         process = None if self.is_cancelled else await pool.take(group)
         if not process or self.is_cancelled or not process.is_usable:
