@@ -8,7 +8,7 @@ import Testing
 
 @Suite("Commands for many jobs", .timeLimit(.minutes(5)))
 struct ManyJobsTests {
-  /// A node with the jobs `running-1`, `queued-1`, `queued-2` … by state; `job.stop` refuses some.
+  /// A node with the jobs `running-1`, `queued-1`, `queued-2` … by state; it refuses to stop some.
   private func node(
     _ jobs: [String: Int], refusing refusals: [String: JSONRPCError] = [:], unreachable: String? = nil
   ) async throws -> FakeNode {
@@ -16,6 +16,10 @@ struct ManyJobsTests {
       if let id = call.params["job_id"]?.stringValue {
         if let refusal = refusals[id] { throw refusal }
         return call.method == "job.get" ? ["id": .string(id), "runner": "r", "status": "failed"] : .null
+      }
+      if let plan = call.params["plan"]?.arrayValue {
+        let ids = plan.compactMap { $0["id"]?.stringValue }
+        return ["refused": .array(ids.compactMap { id in refusals[id].map { ["id": .string(id), "error": $0.json] } })]
       }
       // Pages of two.
       let status = call.params["status"]?.stringValue ?? ""
@@ -39,7 +43,8 @@ struct ManyJobsTests {
     #expect(stop.error == "stopped 4 jobs\n")
     let queries = node.calls.filter { $0.method == "jobs.query" }
     #expect(queries.allSatisfy { $0.params["runner"] == "r" && $0.params["created_before"]?.stringValue != nil })
-    #expect(node.calls.count { $0.method == "job.stop" } == 4)
+    let stops = node.calls.filter { $0.method.hasSuffix(".stop") && $0.params["dry_run"] != true }
+    #expect(stops.map(\.method) == ["jobs.stop", "job.stop"] && stops[0].params["plan"]?.arrayValue?.count == 3)
     let none = try await CommandLineTool.run(
       "job", "delete", "--status", "completed", "--all", "--endpoint", node.endpoint)
     #expect(none.status == 0 && none.output == "" && none.error == "no job matches\n")
