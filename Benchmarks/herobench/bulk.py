@@ -28,7 +28,8 @@ class Scene:
         server = Postgres(self.home, stack) if options.store == "postgres" else None
         store = {"postgres": {"url": server.create("bulk")}} if server else {"sqlite": {"path": str(self.home / "db")}}
         runners = [{"name": "bench", "concurrency": 4}, {"name": "parked", "workers": "remote"}]
-        self.node = stack.enter_context(Node.standalone(self.binary, runners, store=store))
+        limits = {"max_output_bytes": 128 << 20}
+        self.node = stack.enter_context(Node.standalone(self.binary, runners, store=store, jobs=limits))
         self._servers = [self.node.pid, *([server.pid] if server else [])]
 
     def run(self, name: str | None, command: Sequence[str | Path], statuses: Sequence[int] = (0,)) -> bytes:
@@ -50,7 +51,7 @@ class Scene:
 
     def expect(self, array: str, status: str, count: int) -> None:
         def has_count() -> bool:
-            return bool(self.node.rpc("jobs.count", {"context_id": array})["counts"][status] == count)
+            return bool(self.node.rpc("jobs.count", {"context_id": array, "limit": 10**6})["counts"][status] == count)
 
         until(60, f"{array} does not have {count} {status} jobs", has_count, 0.2)
 

@@ -19,7 +19,7 @@ from .hosts import Hosts
 SCRIPT = "echo done"
 FIGURE = "shell jobs in four slots"
 RATIOS = [
-    ("local", "xargs", "0.6"),
+    ("local", "xargs", "0.7"),
     ("local", "Gearman", "1.5"),
     ("worker", "local", "0.8"),
     ("peer", "local", "0.8"),
