@@ -21,16 +21,22 @@ struct RunLogs {
   }
 
   private typealias Prefetched = (job: JSON, chunks: [String: JSON])
-  /// How many steps are read ahead together, so that their lookups share the store's requests.
+  /// How many steps are read ahead in one batch, so that their lookups share a request, also those to the store.
   private static let concurrentSteps = 32
 
-  /// Returns `nil` after a failure, and for a step that is to be followed. It is then read in its turn.
-  private static func prefetch(_ id: String, by copy: JobLogCopy, tail: Int?) async -> Prefetched? {
-    guard let job = try? await copy.node.details(ofJob: id),
-      !copy.follows || JobStatus(rawValue: job[cell: "status"])?.isFinal == true
-    else { return nil }
-    let chunks = job["attempt"] == .int(0) ? [:] : await copy.prefetch(id, tail: tail)
-    return (job, chunks)
+  /// Has `nil` for a step that could not be read, or that is to be followed. It is then read in its turn.
+  private static func prefetch(_ ids: [String], by copy: JobLogCopy, tail: Int?) async -> [Prefetched?] {
+    let calls = ids.flatMap { id -> [(method: String, params: JSON)] in
+      [("job.get", ["job_id": .string(id)])] + copy.firstRequests(for: id, tail: tail).map { ("job.logs", $0) }
+    }
+    guard let results = try? await copy.node.client.batch(calls) else { return ids.map { _ in nil } }
+    return stride(from: 0, to: calls.count, by: 1 + copy.streams.count).map { start in
+      guard let job = try? results[start].get(),
+        !copy.follows || JobStatus(rawValue: job[cell: "status"])?.isFinal == true
+      else { return nil }
+      let chunks = zip(copy.streams, results[(start + 1)...]).map { ($0, try? $1.get()) }
+      return (job, Dictionary(uniqueKeysWithValues: chunks).compactMapValues(\.self))
+    }
   }
 
   /// Prints all steps, and then throws if one was deleted or truncated.
@@ -39,9 +45,7 @@ struct RunLogs {
     var ahead: [Prefetched?] = []
     for (index, id) in steps.enumerated() {
       if index.isMultiple(of: Self.concurrentSteps) {
-        ahead = await Array(steps[index...].prefix(Self.concurrentSteps)).concurrentMap {
-          await Self.prefetch($0, by: copy, tail: tail)
-        }
+        ahead = await Self.prefetch(Array(steps[index...].prefix(Self.concurrentSteps)), by: copy, tail: tail)
       }
       do {
         let known = ahead[index % Self.concurrentSteps]

@@ -15,14 +15,13 @@ struct JobLogCopy: Sendable {
   let printsJSON: Bool
   private let output = LogOutput()
 
-  /// Fetches the first chunk of each stream for `run`, which reports any failure.
-  func prefetch(_ job: String, tail: Int?) async -> [String: JSON] {
-    let answers = await streams.concurrentMap { name -> JSON? in
+  /// The parameters for the first chunk of each stream, which `run` takes as `prefetched`.
+  func firstRequests(for job: String, tail: Int?) -> [JSON] {
+    streams.map { name in
       var stream = JobLogStream(job: job, name: name, tail: tail)
       stream.wantsTimes = showsTimes
-      return try? await stream.fetchChunk(from: node)
+      return stream.request()
     }
-    return Dictionary(uniqueKeysWithValues: zip(streams, answers)).compactMapValues(\.self)
   }
 
   /// Prints the selected streams of one job, concurrently.
@@ -219,7 +218,11 @@ struct JobLogStream {
     return bytes
   }
 
-  fileprivate func fetchChunk(from node: NodeConnection, waits: Bool = false) async throws(CommandFailure) -> JSON {
+  private func fetchChunk(from node: NodeConnection, waits: Bool = false) async throws(CommandFailure) -> JSON {
+    try await node.call("job.logs", request(waits: waits))
+  }
+
+  fileprivate func request(waits: Bool = false) -> JSON {
     var request: JSONObject = [
       "job_id": .string(job), "stream": .string(name), "offset": .int(offset), "limit": .int(Int64(Self.chunkBytes)),
     ]
@@ -227,6 +230,6 @@ struct JobLogStream {
     if let tail { request["tail"] = .int(Int64(tail)) }
     if let wanted { request["attempt"] = .int(wanted) }
     if wantsTimes { request["times"] = true }
-    return try await node.call("job.logs", .object(request))
+    return .object(request)
   }
 }

@@ -49,4 +49,5 @@ def test_the_results_of_an_array_keep_their_order(sandbox, store):
     node = array(sandbox, store, 150, "echo out $HERO_INDEX; [ $HERO_INDEX != 70 ]", concurrency=4)
     done = node.cli("job", "result", "a", check=False)
     assert done.returncode == 1
-    assert re.findall(r"out (\d+)", done.stdout) == [str(number) for number in range(1, 151)]
+    for output in done.stdout, node.cli("job", "logs", "a").stdout:
+        assert re.findall(r"out (\d+)", output) == [str(number) for number in range(1, 151)]
