@@ -1,7 +1,7 @@
 """Empty Python tasks from submission to result, beside Celery with Redis. Both run them in child processes.
 
-Celery prefetches tasks and waits for no disk, so it is measured with two processes. A process here waits for a commit
-after each task, so it is measured with two and with sixteen.
+Celery waits for no disk, so it is measured with two processes. A process here waits for a commit after each window of
+tasks, so it is measured with two and with sixteen.
 """
 import collections
 import contextlib
