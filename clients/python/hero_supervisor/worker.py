@@ -74,16 +74,10 @@ class _Execution(Protocol):
         """Limits the time that cancelled code has to clean up."""
 
 
-class _Refilling(Protocol):
+class _Refilling(_reports.Host, Protocol):
     """A worker that leases a slot's next jobs with its report."""
 
     _reports: _reports.Reports
-
-    def _request_for_slots(self, count: int) -> Optional[dict[str, Any]]:
-        ...
-
-    def _start_leased(self, runner: str, items: Sequence[Mapping[str, Any]], since: float) -> None:
-        ...
 
 
 class Worker:
