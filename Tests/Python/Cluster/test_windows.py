@@ -137,11 +137,14 @@ class Trial:
 
     def pause(self):
         self.node.call("runner.pause", name="r")
+        paused = datetime.now().astimezone()
         wait_for("the running jobs to end", lambda: self.advance_to(0) or self.status()["running"] == 0)
         entries = self.entries()
         waiting, started = self.node.jobs(runner="r", status="queued"), {entry.job for entry in entries}
         if not self.kills:
             assert [each for each in waiting if each["id"] not in started and each["attempt"]] == []
+        starts = [datetime.fromisoformat(each["started_at"]) for each in self.node.jobs() if each.get("started_at")]
+        assert [start for start in starts if start > paused] == []
         assert self.entries() == entries
         self.node.call("runner.resume", name="r")
 

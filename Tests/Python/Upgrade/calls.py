@@ -45,7 +45,8 @@ def forwarded(entry, owner, name):
     expect(call("work.output", lease=lease, stderr="progress"), True)
     call("work.finish", lease=lease, success="done")
     expect(call("job.result", job_id=triggered), {"success": "done"})
-    if "result" in entry.respond("work.exchange", {"reports": []}):
+    # The previous release lacks the method.
+    if entry.respond("work.exchange", {"reports": []}).get("error", {}).get("code") != -32601:
         first = f"{name}-listed"
         call("jobs.submit", jobs=[job(first, name)])
         report = {"lease": call("work.fetch", runner=name, worker="w", wait_seconds=60)[0]["lease"], "success": "done"}
