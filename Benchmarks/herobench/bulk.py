@@ -112,7 +112,20 @@ def export(scene: Scene) -> None:
         scene.run("SQLite's dump", ["sqlite3", "-readonly", "db", ".output dump.sql", ".dump"])
 
 
-PARTS = {part.__name__: part for part in (arrays, results, artifacts, export)}
+def django(scene: Scene) -> None:
+    """These are elapsed times, without the program's start."""
+    python = subprocess.check_output(["scripts/pypi", "integrations"], text=True).strip()
+    program, count = Path(__file__).resolve().with_name("bulk_django.py"), 1000 // scene.scale
+    output = scene.run(
+        None, ["env", f"PYTHONPATH={Path('clients/python').resolve()}", python, "-P", program, str(count)]
+    )
+    if scene.node.rpc("get_runner_status", ["parked"])["queued"] != 2 * (count + 1):
+        raise SystemExit("tasks are missing")
+    for name, seconds in zip(["1,000 Django enqueues", "map of 1,000"], output.split(), strict=True):
+        scene.times[name].append(float(seconds))
+
+
+PARTS = {part.__name__: part for part in (arrays, results, artifacts, export, django)}
 COMMANDS = ("submit", "list", "stop", "wait", "retry", "delete")
 RATIOS = [
     *((f"{command} 100,000", f"{command} 10,000", "at most 12") for command in COMMANDS),
@@ -121,6 +134,7 @@ RATIOS = [
     ("store 10,000 artifacts", "tar, create and extract", "-"),
     ("download 10,000 artifacts", "tar, create and extract", "-"),
     ("export 100,000", "SQLite's dump", "-"),
+    ("1,000 Django enqueues", "map of 1,000", "-"),
 ]
 
 
