@@ -26,25 +26,8 @@ from .errors import JobFailed
 from .task_context import CURRENT, Resolver, Retry, TaskContext, TaskFailure
 from .task_options import RETRY_STATUS, RETRY_VARIABLE, lacks_retry_on
 from .tasks import App, Task
-from .types import Job
 
 _NO_HOOKS = contextlib.nullcontext()
-
-
-def make_request(job: Job, attempt: int, worker: str) -> dict[str, Any]:
-    """Returns what a `Call` needs to know of a job, as JSON."""
-    own = {"HERO_JOB_ID": job.id, "HERO_RUNNER": job.runner, "HERO_ATTEMPT": str(attempt)}
-    return {
-        "payload": job.payload,
-        "env": job.env_vars,
-        "identity": {**own, "HERO_CALLER_ID": job.caller_id, "HERO_CONTEXT_ID": job.context_id},
-        "worker": worker,
-        "created_at": job.created_at and job.created_at.isoformat(),
-        "traceparent": job.traceparent,
-        "max_attempts": job.max_attempts,
-        # Both times are the node's. The second is the start of this attempt.
-        "waited": (job.updated_at - job.created_at).total_seconds() if job.created_at and job.updated_at else 0,
-    }
 
 
 def run_start_hooks(app: App, resolve: Resolver) -> None:

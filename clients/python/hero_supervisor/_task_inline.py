@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
-import dataclasses
 import functools
 import os
 import sys
@@ -15,11 +14,12 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Optional
 
 from ._outcome import Outcome
-from ._task_call import Call, make_request, run_start_hooks
+from ._task_call import Call, run_start_hooks
+from ._task_lease import request_for
 from ._task_leftovers import cancel_abandoned
 from .errors import Unsupported
 from .tasks import App
-from .types import Job
+from .types import Job, write_time
 
 #: A runner's default.
 DEFAULT_MAX_ATTEMPTS = 3
@@ -58,8 +58,9 @@ class InlineWorker:
             if app not in self._started:
                 self._started[app] = self._context.copy()
                 self._started[app].run(run_start_hooks, app, resolve)
-        request = make_request(dataclasses.replace(job, env_vars=variables), attempt, WORKER)
-        request["max_attempts"] = job.max_attempts or DEFAULT_MAX_ATTEMPTS
+        fields = {**job.to_json(), "env_vars": variables, "created_at": write_time(job.created_at) or ""}
+        item = {"job": fields, "attempt": attempt, "max_attempts": job.max_attempts or DEFAULT_MAX_ATTEMPTS}
+        request = {**request_for(item, WORKER), "traceparent": job.traceparent}
         call = Call(app, request, resolve)
         try:
             with self._environment({**variables, **request["identity"]}):
