@@ -193,26 +193,28 @@ package final class FileWriter: @unchecked Sendable {
     if offset == 0, let parent = try directory(of: entry, creates: true) {
       try begin(entry, in: parent)
     }
-    let (file, parent, temporary, isLinked) = partial!
+    let file = partial!.file
     try file.append(data[...])
     guard offset + data.count == entry.size else { return }
     if let time = times[ExactText(entry.path)] { try file.setModificationTime(nanoseconds: time) }
+    try publish(entry)
+    partial = nil
+  }
+
+  /// Gives the complete file its name. A link never replaces a file, but not every file system has links.
+  private func publish(_ entry: FileEntry) throws(FileError) {
+    let (file, parent, temporary, isLinked) = partial!
     let (name, directory) = (RelativePath.components(entry.path).last!, parent.descriptor)
     func link(as name: String) -> Bool { linkat(AT_FDCWD, file.handle, directory, name, AT_SYMLINK_FOLLOW) == 0 }
-    // A link never replaces a file, but not every file system has links.
-    if !isLinked, link(as: name) {
-      try assignOwner(file)
-    } else {
-      guard isLinked || link(as: temporary) else { throw .system("create", entry.path) }
-      try assignOwner(file)
-      if !overwrites, linkat(directory, temporary, directory, name, 0) == 0 {
-        unlinkat(directory, temporary, 0)
-      } else {
-        try checkWay(of: entry)
-        guard renameat(directory, temporary, directory, name) == 0 else { throw .system("create", entry.path) }
-      }
+    if !isLinked, link(as: name) { return try assignOwner(file) }
+    guard isLinked || link(as: temporary) else { throw .system("create", entry.path) }
+    try assignOwner(file)
+    if !overwrites, linkat(directory, temporary, directory, name, 0) == 0 {
+      unlinkat(directory, temporary, 0)
+      return
     }
-    partial = nil
+    try checkWay(of: entry)
+    guard renameat(directory, temporary, directory, name) == 0 else { throw .system("create", entry.path) }
   }
 
   private func assignOwner(_ file: OpenFile) throws(FileError) {
@@ -220,5 +222,4 @@ package final class FileWriter: @unchecked Sendable {
       throw .system("change the owner of", file.label)
     }
   }
-
 }
