@@ -124,9 +124,7 @@ struct Batch {
 
   private static let isAffectedRunner = "(name = ANY($1) OR name IN (SELECT runner FROM hero_jobs WHERE id = ANY($2)))"
   private var affectedRunners: [Parameter] {
-    [
-      .texts(Array(Set(changes.creations.map { $0.record.job.runner.rawValue }))),
-      .texts(steps.filter { !$0.isCreation }.map(\.id.rawValue)),
-    ]
+    let areKnown = steps.allSatisfy { $0.runner != nil }
+    return [.names(Set(steps.compactMap(\.runner))), .names(areKnown ? [] : steps.filter { !$0.isCreation }.map(\.id))]
   }
 }

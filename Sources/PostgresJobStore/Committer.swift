@@ -72,7 +72,8 @@ final class Committer {
         stepCount += 1
         let step = PendingStep(
           id: given.id, kind: kind, number: stepCount, token: kind.makeToken(),
-          caller: StepCaller(.listed(results, index: index)), who: given.who, ending: given.ending)
+          caller: StepCaller(.listed(results, index: index)), who: given.who, ending: given.ending,
+          expectedRunner: given.runner)
         add(step) { accepted?(index) }
       }
     }

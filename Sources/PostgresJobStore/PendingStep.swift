@@ -38,12 +38,19 @@ struct PendingStep: QueuedStep {
   /// The requesting API key, as the job's events name it; empty for a node's own actions.
   var who = JobEvent.caller
   var ending: EndDetails?
+  /// `JobStep.runner`. It is wrong if the job was deleted, and submitted to another runner.
+  var expectedRunner: RunnerName?
   /// Whether the step was sent before and its outcome is unknown.
   var isInDoubt = false
   /// How often the step was queued again after a failure.
   var resends = 0
   /// Whether the server last rejected the step for a reason that did not apply to a `TrialWrite`.
   var wasSingledOut = false
+
+  /// The runner to lock; `nil` if the database has to look it up. A wrong expectation is not repeated.
+  var runner: RunnerName? {
+    if case .create(let record, _) = kind { record.job.runner } else { resends == 0 ? expectedRunner : nil }
+  }
 
   var operation: WriteHealth.Operation {
     switch kind {

@@ -233,9 +233,15 @@ struct StepStatements {
       ])
   }
 
+  /// If all runners are known, it checks each once. A job of any other runner is not locked, and stays as it is.
   private var start: Statement {
-    Statement(
-      name: "start",
+    let runners = Set(starts.map(\.step.runner))
+    let areKnown = !runners.contains(nil)
+    let ours = "ARRAY(SELECT n FROM unnest($9::text[]) AS n WHERE \(Self.isOurs("n", "$1")))"
+    // Unlike `= ANY`, no index can serve this function.
+    let isOurs = areKnown ? "array_position(\(ours), j.runner) IS NOT NULL" : Self.isOurs("j.runner", "$1")
+    return Statement(
+      name: areKnown ? "start of known runners" : "start",
       sql: """
         UPDATE hero_jobs AS j SET status = 2, attempt = j.attempt + 1, started_at = \(at), updated_at = \(at),
           not_before = NULL, lease = x.lease, step = x.step, session = $1, node = $2,
@@ -243,13 +249,13 @@ struct StepStatements {
           interruptions = CASE WHEN x.is_in_window AND j.attempt = 0 THEN 1 ELSE j.interruptions END
         FROM unnest($3::text[], $4::bigint[], $5::timestamptz[], $6::text[], $7::text[], $8::boolean[])
           AS x(id, step, at, events, lease, is_in_window)
-        WHERE \(Self.jobOfStep) AND \(SQL.status) = 1 AND \(Self.isOurs("j.runner", "$1")) RETURNING \(JobColumns.all)
+        WHERE \(Self.jobOfStep) AND \(SQL.status) = 1 AND \(isOurs) RETURNING \(JobColumns.all)
         """,
       parameters: [
         .int(writer.session), .text(writer.node), Self.ids(starts.map(\.step)), Self.tokens(starts.map(\.step)),
         Self.times(starts.map(\.at)), events(starts.map(\.step)), .texts(starts.map { $0.lease?.text }),
         .bools(starts.map(\.isInWindow)),
-      ])
+      ] + (areKnown ? [.names(runners.compactMap { $0 })] : []))
   }
 
   /// Records the identity of each running job's process.

@@ -36,6 +36,9 @@ struct CachedPlanTests {
       .start(at: at), .completed(), .retry(at: at),
     ]
     for step in steps { _ = try await store.transition(id, step) }
+    for step in [JobTransition.start(at: at), .putBack(at: at)] {
+      _ = try await store.transition(all: [JobStep(id, of: runner.name, step)], accepted: nil)[0].get()
+    }
     _ = try await (store.record(id), store.output(id), store.history(id), store.place(id), store.check())
     _ = try await store.backlog(of: [runner.name], limit: 5)
     _ = try await store.waiting([runner.name], after: 0, limit: 5)

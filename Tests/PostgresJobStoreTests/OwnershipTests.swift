@@ -80,6 +80,24 @@ struct OwnershipTests {
     }
   }
 
+  @Test func `a start is fenced by its job's runner, whichever runner it names`() async throws {
+    try await StoreFixture.with { fixture in
+      let a = try await fixture.openWithLongLease(node: "a")
+      let b = try await fixture.openWithLongLease(node: "b")
+      let names = ["kept", "other", "lost"]
+      _ = try await a.claim(names.map { runner($0) }, consented: false)
+      let pairs = names.flatMap { actual in names.map { (id: "\(actual)-\($0)", actual: actual, named: $0) } }
+      for pair in pairs { try await a.make(.sample(pair.id, runner: pair.actual), .queued) }
+      _ = try await b.claim([runner("lost", epoch: 2)], consented: true)
+      for (name, actual, named) in pairs {
+        let id = JobID(trusted: name)
+        let step = JobStep(id, of: RunnerName(trusted: named), .start(at: .at(5)))
+        let result = await a.transition(all: [step], accepted: nil)[0]
+        #expect(result.map(\.attempt) == (actual == "lost" ? .failure(.fenced(id)) : .success(1)), "\(name)")
+      }
+    }
+  }
+
   @Test("what ran on a process that is gone is queued again up to its attempts, in its old place, or fails")
   func recovery() async throws {
     try await StoreFixture.with { fixture in

@@ -34,7 +34,9 @@ extension Runner {
     let now = Timestamp.now
     let results = await recorder.start(
       starts.map {
-        JobStep($0.ticket.id, .start(at: now, lease: $0.lease, window: $0.ticket.window), ending: $0.details)
+        JobStep(
+          $0.ticket.id, of: $0.ticket.runner, .start(at: now, lease: $0.lease, window: $0.ticket.window),
+          ending: $0.details)
       })
     var written: [Backlog.Ticket] = []
     for (start, result) in zip(starts, results) {
@@ -124,7 +126,8 @@ extension Runner {
     noteForWindows(report, of: record.job)
     let ending = EndDetails(verdict.cause, usage: report.usage, reason: verdict.reason, isOfAttempt: verdict.step.isEnd)
     return DecidedEnd(
-      record: record, report: report, cause: verdict.cause, step: JobStep(id, verdict.step, ending: ending))
+      record: record, report: report, cause: verdict.cause,
+      step: JobStep(id, of: record.job.runner, verdict.step, ending: ending))
   }
 
   /// Adds what depends on the moment of the write. Returns `nil` if this runner must not write it any more.
