@@ -39,7 +39,8 @@ public final class SerialWork: @unchecked Sendable {
   private func add(_ item: @escaping Item) {
     waiting.append(item)
     count += 1
-    if !isRunning { submitBatch() }
+    // Tasks that were resumed together are still to add their work.
+    if !exchange(&isRunning, with: true) { loop.execute { self.submitBatch() } }
   }
 
   private func submitBatch() {

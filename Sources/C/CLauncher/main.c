@@ -415,8 +415,8 @@ static int run(struct order *order) {
   /* The child has shared this flag, and a change of its user sets it to fs.suid_dumpable. */
   prctl(PR_SET_DUMPABLE, 0);
   if (order->flags & FLAG_BEGIN) close(BEGIN_DESCRIPTOR);
-  /* Close these copies of the job's streams, so that the node sees EOF when the job exits. */
-  close_range(0, 2, 0);
+  /* The output streams stay open until the job is over, so that their EOF does not wake the node separately. */
+  close(STDIN_FILENO);
   supervise(order, &(struct main_process){.id = child});
   return 0;
 }

@@ -38,7 +38,10 @@ void claim_title(int argc, char **argv) {
 int offer_reuse(void) {
   close(GROUP_DESCRIPTOR);
   set_title("(idle)");
-  return chdir("/") == 0 && send(CHANNEL_DESCRIPTOR, "", 1, MSG_NOSIGNAL) == 1 ? 0 : -1;
+  if (chdir("/") != 0) return -1;
+  close(STDOUT_FILENO);
+  close(STDERR_FILENO);
+  return send(CHANNEL_DESCRIPTOR, "", 1, MSG_NOSIGNAL) == 1 ? 0 : -1;
 }
 
 int receive_job(void) {
