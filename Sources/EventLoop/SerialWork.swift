@@ -39,8 +39,7 @@ public final class SerialWork: @unchecked Sendable {
   private func add(_ item: @escaping Item) {
     waiting.append(item)
     count += 1
-    // Tasks that were resumed together are still to add their work.
-    if !exchange(&isRunning, with: true) { loop.execute { self.submitBatch() } }
+    if !isRunning { submitBatch() }
   }
 
   private func submitBatch() {

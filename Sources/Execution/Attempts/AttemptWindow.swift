@@ -107,7 +107,7 @@ package final class AttemptWindow: @unchecked Sendable {
 
 extension AttemptReport {
   /// Whether it is a success that is small enough to travel in a list, with all its output.
-  var isBriefSuccess: Bool {
+  fileprivate var isBriefSuccess: Bool {
     guard end.isSuccess, leftovers == nil, let output, !output.replacesPieces else { return false }
     return output.stdoutDropped + output.stderrDropped == 0 && output.stdout.count + output.stderr.count <= 4096
   }

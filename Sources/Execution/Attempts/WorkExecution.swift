@@ -140,11 +140,6 @@ public actor WorkExecution {
       }
       return await finish(attempt, report, to: source)
     }
-    if source.place != nil, report.isBriefSuccess, begun.duration(to: .now) < LeaseWindow.longestTime {
-      // A window's reports are recorded together, so its workspaces then take one turn of another thread.
-      await finish(attempt, report, to: source)
-      return await workspace.remove(group)
-    }
     async let removal: Void = { [group] in await workspace.remove(group) }()
     await finish(attempt, report, to: source)
     await removal

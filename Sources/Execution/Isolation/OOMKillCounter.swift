@@ -1,13 +1,11 @@
 import EventLoop
 import JobModel
-import Synchronization
 
 /// Counts the kernel's kills for lack of memory in the node's cgroup, which includes its jobs.
-package final class OOMKillCounter: Sendable {
+package struct OOMKillCounter: Sendable {
   package static let ofNode = OOMKillCounter(cgroups: KernelFiles.lines("/proc/self/cgroup"), root: "/sys/fs/cgroup")
 
   private let path: String?
-  private let latest = Mutex<(count: Int?, at: ContinuousClock.Instant)?>(nil)
 
   /// Chooses the innermost cgroup that has the memory controller.
   /// - Parameter cgroups: the lines of `/proc/PID/cgroup`.
@@ -26,16 +24,7 @@ package final class OOMKillCounter: Sendable {
   }
 
   /// `nil` without the memory controller.
-  var count: Int? {
-    let count = path.flatMap(Self.count)
-    latest.withLock { $0 = (count, .now) }
-    return count
-  }
-
-  /// Like `count`, but short jobs that start together share a reading.
-  var recentCount: Int? {
-    if let last = latest.withLock({ $0 }), last.at.duration(to: .now) < .milliseconds(20) { last.count } else { count }
-  }
+  var count: Int? { path.flatMap(Self.count) }
 
   private static func count(in path: String) -> Int? {
     let name = "oom_kill "

@@ -82,7 +82,7 @@ package actor JobProcess {
     command = order.command[0]
     cpuSeconds = order.limits.cpuSeconds
     self.group = group
-    (self.oomKills, oomKillsAtStart) = (oomKills, oomKills.recentCount)
+    (self.oomKills, oomKillsAtStart) = (oomKills, oomKills.count)
     var order = order
     order.hasGroup = group != nil
     order.reportsStart = onExec != nil
