@@ -59,7 +59,6 @@ class Trial:
         self.sandbox, self.place, self.slots, self.random = sandbox, place, slots, random.Random(seed)
         self.ledger, self.jobs, self.kinds = sandbox.path / "ledger", [], {}
         self.kills, self.stops, self.urgent = [], set(), {}
-        self.has_postgres = "postgres" in store
         self.ledger.touch()
         config = {"secrets": {"keys": [secrets.token_hex(32)]}, "jobs": {"priority_aging": 0}}
         self.cluster = Cluster(sandbox, store, 0, config)
@@ -215,12 +214,11 @@ class Trial:
         if self.slots == 1:
             planned = [each["id"] for each in self.in_order() if each["id"] in firsts]
             assert [name for name in firsts if name not in self.urgent] == planned
-        started = [each for each in self.ended.values() if each["attempt"] == 1 and each.get("started_at")]
-        times = {datetime.fromisoformat(each["started_at"]) for each in started}
         for name, submitted in self.urgent.items() if not self.kills else ():
-            own = datetime.fromisoformat(self.ended[name]["started_at"])
-            # PostgreSQL dates a start by its transaction. The one after the submission's has those chosen meanwhile.
-            assert len([time for time in times if submitted < time < own]) <= self.has_postgres, (submitted, own)
+            for other in self.ended.values():
+                if other["attempt"] == 1 and other.get("started_at") and other["id"] != name:
+                    start = datetime.fromisoformat(other["started_at"])
+                    assert not submitted < start < datetime.fromisoformat(self.ended[name]["started_at"]), other
 
     def check_concurrency(self):
         """A job that was killed has no end, so it does not count."""
