@@ -23,18 +23,23 @@ struct RunLogs {
   private typealias Prefetched = (job: JSON, chunks: [String: JSON])
   /// How many steps are read ahead in one batch, so that their lookups share a request, also those to the store.
   private static let concurrentSteps = 32
+  /// With it, the logs of a batch stay below the default limit of a response, even if every byte is escaped.
+  private static let prefetchedBytes = 16 << 10
 
   /// Has `nil` for a step that could not be read, or that is to be followed. It is then read in its turn.
   private static func prefetch(_ ids: [String], by copy: JobLogCopy, tail: Int?) async -> [Prefetched?] {
     let calls = ids.flatMap { id -> [(method: String, params: JSON)] in
-      [("job.get", ["job_id": .string(id)])] + copy.firstRequests(for: id, tail: tail).map { ("job.logs", $0) }
+      [("job.get", ["job_id": .string(id)])]
+        + copy.firstRequests(for: id, tail: tail, limit: prefetchedBytes).map { ("job.logs", $0) }
     }
     guard let results = try? await copy.node.client.batch(calls) else { return ids.map { _ in nil } }
     return stride(from: 0, to: calls.count, by: 1 + copy.streams.count).map { start in
       guard let job = try? results[start].get(),
         !copy.follows || JobStatus(rawValue: job[cell: "status"])?.isFinal == true
       else { return nil }
+      // The last lines may be longer than a prefetched chunk.
       let chunks = zip(copy.streams, results[(start + 1)...]).map { ($0, try? $1.get()) }
+        .filter { tail == nil || $0.1?["eof"] == true }
       return (job, Dictionary(uniqueKeysWithValues: chunks).compactMapValues(\.self))
     }
   }
@@ -50,11 +55,12 @@ struct RunLogs {
       do {
         let known = ahead[index % Self.concurrentSteps]
         let step = if let known { known.job } else { try await copy.node.details(ofJob: id) }
+        if step["unused"] == true { continue }
         Self.announce(step)
         if let reason = step["allowed_failure"]?.stringValue {
           StandardStreams.error("  allowed failure: \(reason.printable())\n")
         }
-        guard copy.follows || step["attempt"] != .int(0) else { continue }
+        guard copy.follows || step["attempt"] != .int(0), step["skipped"] != true else { continue }
         let missing = try await copy.run(id, tail: tail, prefetched: known?.chunks ?? [:]).missing
         if missing > 0 { failures.append(.truncated(id, missing: missing)) }
       } catch let failure as CommandFailure where failure.code == ErrorCode.notFound {

@@ -16,11 +16,11 @@ struct JobLogCopy: Sendable {
   private let output = LogOutput()
 
   /// The parameters for the first chunk of each stream, which `run` takes as `prefetched`.
-  func firstRequests(for job: String, tail: Int?) -> [JSON] {
+  func firstRequests(for job: String, tail: Int?, limit: Int) -> [JSON] {
     streams.map { name in
       var stream = JobLogStream(job: job, name: name, tail: tail)
       stream.wantsTimes = showsTimes
-      return stream.request()
+      return stream.request(limit: limit)
     }
   }
 
@@ -168,7 +168,7 @@ struct JobLogStream {
   /// The attempt whose output is wanted; `nil` for the last.
   private let wanted: Int64?
   /// The size of a request. A full response may be up to three bytes shorter, to end at a character boundary.
-  private static let chunkBytes = 1 << 18
+  fileprivate static let chunkBytes = 1 << 18
 
   init(job: String, name: String, tail: Int? = nil, wanted: Int64? = nil) {
     self.job = job
@@ -222,9 +222,9 @@ struct JobLogStream {
     try await node.call("job.logs", request(waits: waits))
   }
 
-  fileprivate func request(waits: Bool = false) -> JSON {
+  fileprivate func request(waits: Bool = false, limit: Int = chunkBytes) -> JSON {
     var request: JSONObject = [
-      "job_id": .string(job), "stream": .string(name), "offset": .int(offset), "limit": .int(Int64(Self.chunkBytes)),
+      "job_id": .string(job), "stream": .string(name), "offset": .int(offset), "limit": .int(Int64(limit)),
     ]
     if waits { request["wait_seconds"] = 10 }
     if let tail { request["tail"] = .int(Int64(tail)) }
