@@ -189,7 +189,7 @@ let package = Package(
     .target(
       name: "Runners",
       dependencies: [
-        "Catalog", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "JobModel", "Queueing",
+        "Catalog", "Cluster", "EventLoop", "ExactText", "Execution", "Gossip", "JobModel", "Queueing", "Shell",
         .product(name: "Logging", package: "swift-log"),
       ], swiftSettings: chained),
     // Who owns what, and how to call a peer.

@@ -21,6 +21,9 @@ package struct ClusterFeature: Hashable, Sendable, CustomStringConvertible {
   package static let deployments = ClusterFeature(10, "deploying code")
   /// Jobs that share a slot, and the calls that report and lease lists of them.
   package static let windows = ClusterFeature(10, "running short jobs in windows")
+  /// Conditions, skipped jobs, arrays from a list, and templates in which a job has over 1,000 dependencies.
+  package static let branches = ClusterFeature(10, "a pipeline with if, array.from or over 1,000 dependencies")
+  package static let backfills = ClusterFeature(10, "a backfill")
 }
 
 extension MemberProfile {

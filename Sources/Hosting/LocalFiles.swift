@@ -127,13 +127,14 @@ package struct LocalFiles: NodeComponent {
   package func state(of stored: JobRecord) async throws(SupervisorError) -> JobFileState {
     // An attempt that lost its job must not write under the number of the next one.
     let record = await runningRecord(stored.job.id) ?? stored
-    let (job, attempt) = (record.job, record.attempt)
+    // The files of an earlier attempt are not those of a skipped job.
+    let (job, attempt) = (record.job, record.isSkipped ? 0 : record.attempt)
     let hasArtifacts = record.status.isFinal && !job.attachments.artifacts.isEmpty
     return JobFileState(
       node: node, runner: job.runner, status: record.status, attempt: attempt, lease: record.lease?.number,
       attachments: job.attachments,
       artifacts: hasArtifacts ? try await using { try await $0.artifacts(of: job.id, attempt: attempt) } : nil,
-      returnedBytes: record.returnValue?.count)
+      returnedBytes: record.isSkipped ? nil : record.returnValue?.count)
   }
 
   package func sweepPeriodically() async {

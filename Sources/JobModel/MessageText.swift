@@ -114,6 +114,10 @@ package enum MessageText {
 
   /// What follows the id of the dependency in the error of a job that waited for it.
   package static let failedDependency = "after which it was to run, did not complete"
+  /// The reason in the history of a job with `JobRecord.isUnused`.
+  package static let unusedMember = "unused"
+  /// What precedes the cause of any other skip.
+  package static let skipPrefix = "skipped: "
   /// What precedes the name of a remote worker in the reason of a `started` event.
   static let workerPrefix = "by worker "
   private static let releasePrefix = "release "
@@ -149,6 +153,12 @@ package enum MessageText {
   static func worker(in reason: String) -> WorkerName? {
     guard reason.begins(workerPrefix) else { return nil }
     return WorkerName(trusted: String(decoding: reason.utf8.dropFirst(workerPrefix.utf8.count), as: UTF8.self))
+  }
+
+  /// Whether an event ends a skipped job, or an unused member of an array.
+  package static func isSkip(_ event: JobEvent) -> Bool { event.kind == .completed && event.reason.begins(skipPrefix) }
+  package static func isUnused(_ event: JobEvent) -> Bool {
+    event.kind == .completed && event.reason.isExactly(unusedMember)
   }
 
   /// Infers the cause of an event that has none recorded.

@@ -37,6 +37,12 @@ public enum JobColumns {
   /// Set in `features` for a job that has started before.
   static let hasStartedFlag: Int64 = 256
 
+  /// SQL for `JobRecord.isUnused`. No index serves it, so a store counts with it only once it has had such a job.
+  package static let isUnused = """
+    (status = 3 AND started_at IS NULL AND coalesce(options, '') LIKE '% item_from=%' \
+    AND options NOT LIKE '% item_from=1,%')
+    """
+
   /// The length in characters above which a job's history loses its oldest lines.
   public static let maximumHistory = 16_384
   /// Roughly how many characters are trimmed at a time from a history that exceeds `maximumHistory`.

@@ -33,16 +33,15 @@ package actor JobControl: NodeActor {
 
   /// Queues an ended job for another attempt.
   /// - Parameter timeout: replaces the job's timeout, unless its own is longer.
-  /// - Parameter isPlanned: whether `ChangePlanner` has just checked that none of its clean-ups is running.
+  /// - Parameter isPlanned: whether `ChangePlanner` has just checked that it may be retried.
   package func retry(_ id: JobID, of scope: JobScope = .all, timeout: Double? = nil, isPlanned: Bool = false)
     async throws(SupervisorError)
   {
     try core.lifecycle.requireOpen()
     // If the lookup fails, the retry reports why.
-    if !isPlanned, let record = try? await routing.details(id, of: scope).record,
-      let error = try await runControl.refusalsDuringCleanUp(of: [record], scope)[id]
-    {
-      throw error
+    if !isPlanned, let record = try? await routing.details(id, of: scope).record {
+      if let error = record.refusalOfRetry { throw error }
+      if let error = try await runControl.refusalsDuringCleanUp(of: [record], scope)[id] { throw error }
     }
     try await runControl.awaitTurn(forJob: id, of: scope, isRetry: true)
     let target = try await ChangeTarget { () async throws(SupervisorError) in

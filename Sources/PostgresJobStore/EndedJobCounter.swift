@@ -65,11 +65,16 @@ final class EndedJobCounter {
     if due.isEmpty { return }
     // The statuses are a parameter rather than literals, so the planner cannot choose the partial index of finished
     // jobs and uses `hero_jobs_by_runner` (`Schema`).
+    let count = SQL.withoutUnused { used in
+      """
+      SELECT count(*) FROM (
+        SELECT 1 FROM hero_jobs j WHERE j.runner = x.runner AND j.status = s.status \(used)
+        \(isExact ? "" : "LIMIT \(EndedCounts.minimumCached)")) AS j
+      """
+    }
     let query = Statement(
       sql: """
-        SELECT x.runner, s.status, (SELECT count(*) FROM (
-          SELECT 1 FROM hero_jobs j WHERE j.runner = x.runner AND j.status = s.status
-          \(isExact ? "" : "LIMIT \(EndedCounts.minimumCached)")) AS j)
+        SELECT x.runner, s.status, \(count)
         FROM unnest($1::text[]) AS x(runner) CROSS JOIN unnest($2::bigint[]) AS s(status)
         """,
       parameters: [.names(due), .ints(JobStatus.allCases.filter(\.isFinal).map(\.number))])

@@ -27,8 +27,11 @@ extension PostgresJobStore: JobSurveyStore {
     // The order keeps the planner from scanning the table in the hope of early matches.
     let counts = statuses.map { one in
       let filter = (conditions + ["\(status) = \(one.number)"]).joined(separator: " AND ")
-      let jobs = "SELECT 1 FROM hero_jobs WHERE \(filter) ORDER BY created_at DESC, seq DESC LIMIT \(limit)"
-      return "(SELECT count(*) FROM (\(jobs)) AS x)"
+      func count(_ used: String) -> String {
+        let jobs = "SELECT 1 FROM hero_jobs WHERE \(filter) \(used) ORDER BY created_at DESC, seq DESC LIMIT \(limit)"
+        return "SELECT count(*) FROM (\(jobs)) AS x"
+      }
+      return one == .completed ? SQL.withoutUnused(count) : "(\(count("")))"
     }
     let sql = "SELECT \(counts.joined(separator: ", "))\(isByRunner ? " FROM unnest($1::text[]) AS r(name)" : "")"
     let results = try await pool.read(

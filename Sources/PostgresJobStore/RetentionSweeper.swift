@@ -46,11 +46,11 @@ final class RetentionSweeper {
       }
       // Find when the oldest job within the count limit ended. All jobs of one transaction have the same time, so a
       // few more than the limit may stay.
+      let oldest = SQL.withoutUnused {
+        "SELECT completed_at FROM hero_jobs WHERE status IN (3, 4, 5) \($0) ORDER BY completed_at DESC LIMIT 1 OFFSET $1"
+      }
       let last = Statement(
-        sql: """
-          SELECT completed_at FROM hero_jobs WHERE status IN (3, 4, 5) ORDER BY completed_at DESC
-          LIMIT 1 OFFSET $1
-          """, parameters: [.int(Int64(clamping: context.options.retention.maximumJobs - 1))])
+        sql: "SELECT \(oldest)", parameters: [.int(Int64(clamping: context.options.retention.maximumJobs - 1))])
       if let time = try await pool.read([last], within: .seconds(120))[0].first?.time(0) {
         try await delete(before: "$1::timestamptz", .time(time))
       }

@@ -19,6 +19,19 @@ enum SQL {
   /// that whole index as the outer side of the join.
   static func lookup(_ column: String, _ value: String) -> String { "\(column) = ANY(ARRAY[\(value)])" }
 
+  /// The second row of `hero_store` exists once the database has had an unused member of an array.
+  static let markUnused = "INSERT INTO hero_store VALUES (2, 'has unused members', 0) ON CONFLICT (id) DO NOTHING"
+
+  /// Returns a scalar subquery on finished jobs that leaves out the unused members of arrays. That takes their rows
+  /// besides an index, so it is tried only if there may be any.
+  /// - Parameter query: returns the subquery, with the given text added to its condition.
+  static func withoutUnused(_ query: (String) -> String) -> String {
+    """
+    CASE WHEN EXISTS (SELECT 1 FROM hero_store WHERE id = 2) THEN (\(query("AND NOT \(JobColumns.isUnused)")))
+    ELSE (\(query(""))) END
+    """
+  }
+
   // Placeholders for an event's timestamp and attempt number, which the database fills in. An event's reason never
   // contains these characters (`JobEvent`).
   static let timeMark = "\u{1}"

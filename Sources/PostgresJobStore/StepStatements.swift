@@ -1,3 +1,4 @@
+import ExactText
 import JobModel
 import JobStoreSupport
 
@@ -21,7 +22,7 @@ struct StepStatements {
   // `undone` is subtracted from the attempt count; `notBefore` is the earliest next start.
   private var requeues: [(step: PendingStep, at: Timestamp, undone: Int64, notBefore: Timestamp?)] = []
   private var delayEnds: [(step: PendingStep, at: Timestamp)] = []
-  private var narrowings: [(step: PendingStep, unmet: [JobID], at: Timestamp)] = []
+  private var narrowings: [(step: PendingStep, unmet: [JobID], item: ListItem?, at: Timestamp)] = []
   private var finishes: [(step: PendingStep, status: JobStatus, result: JobResult, output: JobOutput?, at: Timestamp)] =
     []
   private var deletions: [PendingStep] = []
@@ -40,7 +41,7 @@ struct StepStatements {
       case .transition(.putBack(let at)): requeues.append((step, at, 1, nil))
       case .transition(.retryAfterBackoff(_, let notBefore, let at)): requeues.append((step, at, 0, notBefore))
       case .transition(.endDelay(let at)): delayEnds.append((step, at))
-      case .transition(.narrowDependencies(let unmet, let at)): narrowings.append((step, unmet, at))
+      case .transition(.narrowDependencies(let unmet, let item, let at)): narrowings.append((step, unmet, item, at))
       case .transition(.finish(let status, let result, let output, let at)):
         finishes.append((step, status, result, output, at))
       case .delete: deletions.append(step)
@@ -56,6 +57,11 @@ struct StepStatements {
   /// Whether the last statement logs events, and returns the `LogMark` of the last.
   var logsEvents: Bool { steps.contains(where: Self.isLogged) }
 
+  private var storesUnused: Bool {
+    creations.contains { $0.record.isUnused }
+      || finishes.contains { $0.step.ending?.reason?.isExactly(MessageText.unusedMember) == true }
+  }
+
   /// The statements in order. `finish` precedes `start`, so that a runner's slot is freed before it is reused.
   var all: [Statement] {
     var all: [Statement] = []
@@ -64,6 +70,7 @@ struct StepStatements {
     if !retries.isEmpty { all += moveOutputs + [retry] }
     if !finishes.isEmpty { all.append(finish) }
     if finishes.contains(where: { $0.output?.replacesPieces == true }) { all.append(deletePieces) }
+    if storesUnused { all.append(Statement(sql: SQL.markUnused)) }
     if !requeues.isEmpty { all.append(requeue) }
     if requeues.contains(where: { $0.undone > 0 }) { all.append(deleteUndonePieces) }
     if !delayEnds.isEmpty { all.append(endDelay) }
@@ -318,13 +325,16 @@ struct StepStatements {
     Statement(
       name: "narrowDependencies",
       sql: """
-        UPDATE hero_jobs AS j SET unmet = x.unmet, updated_at = \(at), step = x.step
-        FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::text[]) AS x(id, step, at, unmet)
+        UPDATE hero_jobs AS j SET unmet = x.unmet, updated_at = \(at), step = x.step,
+          options = CASE WHEN x.item IS NULL THEN j.options
+            ELSE regexp_replace(j.options, ' (array_size|item)=[^ ]*', '', 'g') || ' ' || x.item END
+        FROM unnest($2::text[], $3::bigint[], $4::timestamptz[], $5::text[], $6::text[]) AS x(id, step, at, unmet, item)
         WHERE \(Self.jobOfStep) AND \(SQL.status) = 1 AND \(Self.isOurs("j.runner", "$1")) RETURNING \(JobColumns.all)
         """,
       parameters: [
         .int(writer.session), Self.ids(narrowings.map(\.step)), Self.tokens(narrowings.map(\.step)),
         Self.times(narrowings.map(\.at)), .texts(narrowings.map(\.unmet.text)),
+        .texts(narrowings.map { $0.item?.words }),
       ])
   }
 

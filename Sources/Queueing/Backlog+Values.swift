@@ -31,6 +31,9 @@ extension Backlog {
     }
 
     var closesRun: Bool { timing.value?.closesRun ?? false }
+    var branch: Branch? { timing.value?.branch.value }
+    /// The dependency whose failure fails a job that would wait for the retry of any other.
+    var fatalDependency: JobID? { timing.value?.onFailure == .wait ? branch?.condition : nil }
     var priority: Int { timing.value?.priority ?? 0 }
     package var shape: JobShape? { timing.value?.shape }
     package var release: String? { timing.value?.release.value }

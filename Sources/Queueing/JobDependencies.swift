@@ -19,6 +19,8 @@ package actor JobDependencies {
     /// The same for a job that is not watched, with those that are not met.
     case narrowed(JobID, to: [JobID])
     case met(JobID)
+    /// All are met, and those of its `Branch` have been read.
+    case decided(JobID, BranchFinding)
     case failed(JobID, dependency: JobID)
     /// All steps of a closing job have ended. Those that are named have failed or were deleted.
     case stepsEnded(JobID, unsuccessful: [JobID])
@@ -26,7 +28,16 @@ package actor JobDependencies {
     /// The dependent job.
     package var job: JobID {
       switch self {
-      case .partlyMet(let id), .narrowed(let id, _), .met(let id), .failed(let id, _), .stepsEnded(let id, _): id
+      case .partlyMet(let id), .narrowed(let id, _), .met(let id), .decided(let id, _), .failed(let id, _),
+        .stepsEnded(let id, _):
+        id
+      }
+    }
+
+    var hasAllMet: Bool {
+      switch self {
+      case .met, .decided: true
+      default: false
       }
     }
 
@@ -34,7 +45,8 @@ package actor JobDependencies {
     /// - Parameter end: returns whether a dependency has succeeded; `nil` unless it has ended.
     init?(_ ticket: Backlog.Ticket, end: (JobID) -> Bool?) {
       let policy = ticket.timing.value?.onFailure
-      if policy == .fail, let failed = ticket.dependencies.first(where: { end($0) == false }) {
+      let fatal = policy == .fail ? ticket.dependencies : ticket.fatalDependency.map { [$0] } ?? []
+      if let failed = fatal.first(where: { end($0) == false }) {
         self = .failed(ticket.id, dependency: failed)
         return
       }
@@ -56,6 +68,7 @@ package actor JobDependencies {
     let runner: RunnerName
     let position: Int64
     let policy: DependencyPolicy
+    let fatalDependency: JobID?
     var unmet: Set<JobID>
     /// The steps that have failed or were deleted; `nil` unless it is a closing job.
     var unsuccessful: [JobID]?
@@ -105,7 +118,9 @@ package actor JobDependencies {
   private var missingSince: [JobID: ContinuousClock.Instant] = [:]
   private let foundMissing: ChangeSignal
   package nonisolated let lookups: JobLookups
-  package nonisolated let runOutcomes: RunOutcomeRequests
+  /// The `always` jobs that are starting, and the variables that tell them how their dependencies ended.
+  package nonisolated let runOutcomes: Requests<Job, [VariableName: String]>
+  package nonisolated let branches: Requests<Branch, Result<BranchFinding, SupervisorError>>
   /// The handlers of `observeEnds`, by group.
   private var endObservers: [ObjectIdentifier: @Sendable (JobID, Bool) -> Void] = [:]
 
@@ -121,7 +136,7 @@ package actor JobDependencies {
     self.loop = loop
     foundMissing = ChangeSignal(on: loop)
     lookups = JobLookups(loop: loop)
-    runOutcomes = RunOutcomeRequests(loop: loop)
+    (runOutcomes, branches) = (Requests(loop: loop), Requests(loop: loop))
   }
 
   /// Returns a job's unmet dependencies, sorted.
@@ -186,12 +201,14 @@ package actor JobDependencies {
     guard let timing = ticket.timing.value, waiting[ticket.id] == nil else { return }
     waiting[ticket.id] = Waiting(
       group: group, handler: handler, runner: ticket.runner, position: ticket.position, policy: timing.onFailure,
-      unmet: Set(timing.after), unsuccessful: timing.closesRun ? [] : nil)
+      fatalDependency: ticket.fatalDependency, unmet: Set(timing.after), unsuccessful: timing.closesRun ? [] : nil)
     groups[group, default: []].insert(ticket.id)
     for id in timing.after {
       watches[id, default: Watch(state: .paused(until: .now))].dependents.insert(ticket.id)
       // That end decides this job's fate, so it must not wait out the pause of the others.
-      if watches[id]!.hasEnded, timing.onFailure != .wait, case .paused = watches[id]!.state {
+      if watches[id]!.hasEnded, timing.onFailure != .wait || id == ticket.fatalDependency,
+        case .paused = watches[id]!.state
+      {
         watches[id]!.hasEnded = false
         watches[id]!.state = .paused(until: .now)
         for runner in watches[id]!.runners { scheduleLookup(id, for: runner) }
@@ -387,7 +404,7 @@ package actor JobDependencies {
       guard let (policy, handler) = waiting[dependent].map({ ($0.policy, $0.handler) }) else { continue }
       if isSuccess || policy == .run {
         meet(id, for: dependent, isSuccess: isSuccess)
-      } else if policy == .fail {
+      } else if policy == .fail || waiting[dependent]?.fatalDependency == id {
         forget(dependent)
         handler(.failed(dependent, dependency: id))
       }

@@ -37,6 +37,16 @@ package final class JobEndRecorder: Sendable {
     await end(id, by: .finish(.completed, .success(result), nil, at: .now), nil, nil)
   }
 
+  /// Completes a job that its `Branch` keeps from running. That says nothing about its runner, so it is not measured.
+  /// - Parameter reason: `nil` for an unused member of an array.
+  func skip(_ id: JobID, reason: String?) async {
+    let ending = EndDetails(reason: reason.map { MessageText.skipPrefix + $0 } ?? MessageText.unusedMember)
+    let step = JobTransition.finish(.completed, .success(""), nil, at: .now)
+    guard let record = try? await store.transition(id, step, ending: ending) else { return }
+    if let reason { logger.info("job skipped", metadata: ["job": "\(id)", "reason": "\(reason)"]) }
+    await dependencies.noteEnded(record)
+  }
+
   /// Ends a closing job. Its error names the first unsuccessful step, which cannot have failed because of another.
   func closeRun(_ ticket: Backlog.Ticket, unsuccessful: Set<JobID>, isStopped: Bool) async {
     let id = ticket.id

@@ -27,6 +27,11 @@ final class LiveBacklog: @unchecked Sendable {
   @inline(__always)
   func inspect<Value>(_ body: (inout Backlog) -> Value) -> Value { body(&backlog) }
 
+  /// Returns a blocked job's ticket, unless it was withdrawn or retried since.
+  func dependent(at place: DependencyOutcomes.Place) -> Backlog.Ticket? {
+    backlog.waiting.dependent(place.id).flatMap { $0.position == place.position ? $0 : nil }
+  }
+
   /// Logs the first of a series of failed reads, and waits before the next attempt.
   func pause(after error: JobStoreError) async {
     if !isUnreadable {

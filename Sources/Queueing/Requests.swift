@@ -1,29 +1,35 @@
 import EventLoop
 import JobModel
 
-/// The `always` jobs that are starting, as a stream for a layer that can find out how their dependencies ended.
-package final class RunOutcomeRequests: Sendable {
-  package typealias Request = (job: Job, variables: Promise<[VariableName: String]>)
-
-  /// For one consumer.
-  package let requests: AsyncStream<Request>
-  private let continuation: AsyncStream<Request>.Continuation
+/// Questions about jobs anywhere in the cluster, as a stream for a layer that can answer them.
+package final class Requests<Question: Sendable, Answer: Sendable>: Sendable {
+  private let stream: AsyncStream<(Question, Promise<Answer>)>
+  private let continuation: AsyncStream<(Question, Promise<Answer>)>.Continuation
   private let loop: EventLoop
 
   init(loop: EventLoop) {
     self.loop = loop
-    (requests, continuation) = AsyncStream.makeStream()
+    (stream, continuation) = AsyncStream.makeStream()
   }
 
   deinit { continuation.finish() }
 
-  /// Returns the record with the outcome among its job's variables. They are not stored. Call it on the loop.
-  package func informing(_ record: JobRecord) async -> JobRecord {
-    let (job, answer) = (record.job, Promise<[VariableName: String]>(on: loop))
-    if case .terminated = continuation.yield((job, answer)) { return record }
-    let variables = await answer.valueUnlessCancelled() ?? [:]
-    var informed = record
-    informed.fields.job = job.with(environment: job.environment.merging(variables) { $1 })
-    return informed
+  /// Returns `nil` if the task is cancelled, or nobody answers any more. Call it on the loop.
+  func ask(_ question: Question) async -> Answer? {
+    let answer = Promise<Answer>(on: loop)
+    if case .terminated = continuation.yield((question, answer)) { return nil }
+    return await answer.valueUnlessCancelled()
   }
+
+  /// Returns the work of the one consumer, which answers each question in a task of its own until it is cancelled.
+  package func answering(with body: @escaping @Sendable (Question) async -> Answer) -> @Sendable () async -> Void {
+    { [stream, loop] in
+      for await (question, answer) in stream { Task(executorPreference: loop) { answer.resolve(await body(question)) } }
+    }
+  }
+}
+
+extension JobDependencies {
+  /// Returns the variables that tell an `always` job how its dependencies ended.
+  package func outcomeVariables(for job: Job) async -> [VariableName: String] { await runOutcomes.ask(job) ?? [:] }
 }

@@ -207,7 +207,9 @@ public actor RunnerRegistry {
     }
     context.tasks.start { [events = context.dependencies.lookups.events] in await responder.answer(events) }
     let outcomes = RunOutcomes(routing: routing, loop: context.loop)
-    context.tasks.start { [requests = context.dependencies.runOutcomes.requests] in await outcomes.answer(requests) }
+    context.tasks.start(context.dependencies.runOutcomes.answering { await outcomes.variables(for: $0) })
+    let sources = BranchSources(routing: routing, loop: context.loop)
+    context.tasks.start(context.dependencies.branches.answering { await sources.finding(for: $0) })
     await context.execution.work.execution.provideFiles { [weak self] job, lease, number in
       self.map { SpooledFiles(of: job, by: lease, number: number, own: $0.ownResults, leased: $0.leaseCalls) }
     }

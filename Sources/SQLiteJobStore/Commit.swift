@@ -82,8 +82,8 @@ struct JobChange: Sendable {
   var isTransferred = false
   /// Whether a finished job is retried, so that its last attempt's output must move to the table `pieces`.
   var movesOutput = false
-  /// A retry may change the timeout and the options.
-  var isRetried = false
+  /// Whether a retry or an item may have changed the timeout and the options.
+  var changesOptions = false
 
   /// Records a step's events. Call it after applying the step to `record`.
   fileprivate mutating func addEvents(of step: PendingStep, at node: NodeName) {
@@ -98,7 +98,8 @@ struct JobChange: Sendable {
       events.append(
         JobEvent(.moved, at: .now, node: node, attempt: incoming.record.attempt, reason: "from \(incoming.giver)"))
     case .transition(let transition):
-      if case .retry = transition { (movesOutput, isRetried) = (true, true) }
+      if case .retry = transition { (movesOutput, changesOptions) = (true, true) }
+      if case .narrowDependencies(_, .some, _) = transition { changesOptions = true }
       if var event = JobEvent(transition, attempt: record?.attempt ?? 0, at: node, by: step.who) {
         event.add(step.ending)
         events.append(event)
@@ -250,7 +251,7 @@ struct Commit: Sendable {
       let history = change.transferredHistory + newRowLines
       if change.exists && !change.replaces {
         try statements.update.run(JobRow.updateValues(record, history: history, at: time))
-        if change.isRetried {
+        if change.changesOptions {
           let values: [BoundValue] = [.real(record.job.timeoutSeconds), .text(record.job.options?.text)]
           try database.run("UPDATE jobs SET timeout = ?, options = ? WHERE id = ?", values + id)
         }
@@ -261,6 +262,7 @@ struct Commit: Sendable {
           try database.run("UPDATE jobs SET lease = ? WHERE id = ?", [.text(lease.text), .text(change.id.rawValue)])
         }
       }
+      if record.isUnused { try database.run(FinishedJobs.markUnused) }
       if let output = change.output {
         if let values = JobRow.outputValues(record, output) { try database.run(JobRow.insertOutput, values) }
         if output.replacesPieces { try database.run(JobRow.deletePieces, id) }

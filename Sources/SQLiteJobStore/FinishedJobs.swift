@@ -4,9 +4,17 @@ import JobStoreSupport
 /// The number of finished jobs, in total and by runner.
 struct FinishedJobs: RowCount {
   private(set) var count = 0
+  /// How many of `count` are unused members of arrays, which `byRunner` leaves out.
+  private(set) var unused = 0
   private(set) var byRunner: [RunnerName: EndedJobs] = [:]
 
+  static let markUnused = "INSERT OR IGNORE INTO meta VALUES ('has_unused', '1')"
+
   init() {}
+
+  static func mayIncludeUnused(in database: Database) throws -> Bool {
+    try database.text("SELECT value FROM meta WHERE key = 'has_unused'") != nil
+  }
 
   /// Counts the finished jobs (`JobStatus.number` 3 and up). A loose index scan, which skips the unfinished ones.
   init(in database: Database) throws {
@@ -19,23 +27,34 @@ struct FinishedJobs: RowCount {
       FROM names, (VALUES (3), (4), (5)) WHERE name NOT NULL
       """
     try database.run(sql) { add(Int($0.int(2)!), RunnerName(trusted: $0.text(0)!), JobStatus(number: $0.int(1)!)) }
+    guard try Self.mayIncludeUnused(in: database) else { return }
+    try database.run("SELECT runner, count(*) FROM jobs WHERE \(JobColumns.isUnused) GROUP BY runner") { row in
+      let (runner, found) = (RunnerName(trusted: row.text(0)!), Int(row.int(1)!))
+      add(-found, runner, .completed)
+      add(found, runner, .completed, isUnused: true)
+    }
   }
 
   mutating func add(_ changes: FinishedJobs) {
     count += changes.count
+    unused += changes.unused
     byRunner = byRunner.merging(changes.byRunner, uniquingKeysWith: +).filter { $0.value != EndedJobs() }
   }
 
   /// Accounts for an inserted, updated or deleted row.
   mutating func replace(_ before: JobRecord?, by after: JobRecord?) {
-    if let before, before.status.isFinal { add(-1, before.job.runner, before.status) }
-    if let after, after.status.isFinal { add(1, after.job.runner, after.status) }
+    if let before, before.status.isFinal { add(-1, before.job.runner, before.status, isUnused: before.isUnused) }
+    if let after, after.status.isFinal { add(1, after.job.runner, after.status, isUnused: after.isUnused) }
   }
 
-  mutating func remove(_ job: FinishedJob) { add(-1, job.runner, job.status) }
+  mutating func remove(_ job: FinishedJob) { add(-1, job.runner, job.status, isUnused: job.isUnused) }
 
-  private mutating func add(_ change: Int, _ runner: RunnerName, _ status: JobStatus) {
+  private mutating func add(_ change: Int, _ runner: RunnerName, _ status: JobStatus, isUnused: Bool = false) {
     count += change
+    if isUnused {
+      unused += change
+      return
+    }
     byRunner[runner, default: EndedJobs()].add(status, change)
     if byRunner[runner] == EndedJobs() { byRunner[runner] = nil }
   }
@@ -50,6 +69,7 @@ struct FinishedJob: Sendable {
   let status: JobStatus
   /// When it ended, in milliseconds of the store's clock.
   let ended: Int64
+  let isUnused: Bool
 }
 
 extension SQLiteJobStore: FinishedJobStore {

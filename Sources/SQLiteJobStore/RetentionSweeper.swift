@@ -94,7 +94,7 @@ final class RetentionSweeper {
     var (spared, checking) = (0, Duration.zero)
     passInterval = Self.passIntervals.lowerBound
     while !connections.isClosed {
-      let count = (try? await finished.value().count) ?? 0
+      let count = (try? await finished.value()).map { $0.count - $0.unused } ?? 0
       guard !connections.isClosed else { return }
       let excess = max(0, count - spared - policy.maximumJobs)
       let cutoff = policy.days > 0 ? clock.read().time - Int64(policy.days * 86_400_000) : Int64.min
@@ -159,11 +159,11 @@ final class RetentionSweeper {
     -> [FinishedJob]
   {
     // The final statuses are numbered from 3 (`JobStatus.number`).
-    let sql = "SELECT seq, id, ended, runner, status FROM jobs WHERE status >= 3 \(clauses)"
+    let sql = "SELECT seq, id, ended, runner, status, \(JobColumns.isUnused) FROM jobs WHERE status >= 3 \(clauses)"
     return try database.fetch(sql, values) {
       FinishedJob(
         seq: $0.int(0)!, id: JobID(trusted: $0.text(1)!), runner: RunnerName(trusted: $0.text(3)!),
-        status: JobStatus(number: $0.int(4)!), ended: $0.int(2)!)
+        status: JobStatus(number: $0.int(4)!), ended: $0.int(2)!, isUnused: $0.int(5) == 1)
     }
   }
 

@@ -20,9 +20,11 @@ extension SQLiteJobStore: JobSurveyStore {
       query.contextID != nil ? "context" : query.callerID != nil ? "caller" : runners.isEmpty ? "status" : "runner"
     return try await connections.reading { [conditions] database in
       let sparse = try Self.sparseStatuses(of: query, in: database)
+      let used = try FinishedJobs.mayIncludeUnused(in: database) ? ["NOT \(JobColumns.isUnused)"] : []
       var found: [JobStatus: Int] = [:]
       for status in statuses {
-        let filter = (conditions + ["status = \(status.number)"]).joined(separator: " AND ")
+        let filter = (conditions + ["status = \(status.number)"] + (status == .completed ? used : [])).joined(
+          separator: " AND ")
         let table = "jobs INDEXED BY jobs_by_\(sparse.contains(status) ? "runner" : index)"
         let sql = "SELECT count(*) FROM (SELECT 1 FROM \(table) WHERE \(filter) LIMIT ?)"
         found[status] = Int(try database.int(sql, values + [.integer(Int64(limit))]) ?? 0)

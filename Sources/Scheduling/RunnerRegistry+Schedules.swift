@@ -14,9 +14,11 @@ extension RunnerRegistry {
   /// For how many schedules a background task reads at a time. Their reads share the round trips to a shared store.
   nonisolated var concurrentLookups: Int { store.isRemote ? 128 : 16 }
 
-  /// The times of a schedule's latest firing with a job, and of its triggers. They change with each new run.
+  /// The times of a schedule's latest firing with a job, of its triggers and of its backfill's active runs. They
+  /// change with each new run.
   nonisolated func runTimes(of entry: ScheduleDirectory.Entry) -> [Int64] {
-    [entry.last?.jobTime ?? Firing.noJob] + schedules.notes(of: entry.schedule.name).triggers
+    let notes = schedules.notes(of: entry.schedule.name)
+    return [entry.last?.jobTime ?? Firing.noJob] + notes.triggers + (notes.backfill?.progress.active ?? [])
   }
 
   /// Waits until the clock of the schedules no longer shows this second.

@@ -60,6 +60,8 @@ public actor Scheduler {
     let pending = PendingRuns(registry, logger: logger)
     tasks.append(Task(executorPreference: loop) { await pending.run() })
     tasks.append(Task(executorPreference: loop) { await ReplacedRuns(registry: self.registry).run() })
+    let backfills = Backfills(registry, records, logger: logger)
+    tasks.append(Task(executorPreference: loop) { await backfills.run() })
     let stored = StoredRuns(registry: registry, pending: pending, logger: logger)
     tasks.append(Task(executorPreference: loop) { await stored.run() })
     let (search, lost) = (
@@ -323,10 +325,17 @@ public actor Scheduler {
       if let formerTime { try await registry.replaceRuns(of: schedule, including: formerTime, by: run) }
       try await registry.runControl.submit(run: run, starts: schedule.startsImmediately)
     } catch {
+      if error == .store(.conflict(run.root.id)), try await isBackfilled(run) { return .fired }
       return try outcome(after: error, at: time, schedule, isRepeat: isRepeat)
     }
     logger.info("schedule fired", metadata: ["schedule": "\(schedule.name)", "job": "\(run.root.id)"])
     return .fired
+  }
+
+  /// Whether the job that has a firing's id is a run of the same schedule.
+  private func isBackfilled(_ run: TemplateRun) async throws(SupervisorError) -> Bool {
+    guard let stored = try await registry.runControl.record(run.root.id)?.job else { return false }
+    return stored.callerID.isExactly(run.root.callerID) && stored.environment[ScheduledTime.variable] != nil
   }
 
   private func outcome(after error: SupervisorError, at time: Int64, _ schedule: Schedule, isRepeat: Bool) throws

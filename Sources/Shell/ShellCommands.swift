@@ -41,6 +41,8 @@ package struct ShellCommands {
   var sourceReferences: [Range<Int>] = []
   /// The number of statements at any depth. `a && b` is one.
   var statementCount = 0
+  /// Where the last statement of the top level begins.
+  var lastStatement: Int?
   /// Where parsing stopped, if the script has a syntax error or a form that this type does not know.
   var errorOffset: Int?
 

@@ -28,7 +28,7 @@ struct ShellParser {
 
   mutating func parse() -> ShellCommands {
     do throws(Unparsable) {
-      try list()
+      result.lastStatement = try list()
       if index < text.endIndex { throw Unparsable() }
     } catch {
       result.errorOffset = min(index, text.endIndex)
@@ -36,17 +36,20 @@ struct ShellParser {
     return result
   }
 
-  /// Reads statements up to a token that cannot begin one.
-  mutating func list(isCondition decides: Bool = false) throws(Unparsable) {
+  /// Reads statements up to a token that cannot begin one, and returns where the last begins.
+  @discardableResult
+  mutating func list(isCondition decides: Bool = false) throws(Unparsable) -> Int? {
     let outer = isCondition
     isCondition = isCondition || decides
     defer { isCondition = outer }
     var killed: [Word] = []
+    var last: Int?
     while true {
       skipLines()
-      if index >= text.endIndex || has(")") || has(";;") || has(";&") || isInBackticks && has("`") { return }
-      if Self.closers.contains(where: { hasKeyword($0) }) { return }
+      if index >= text.endIndex || has(")") || has(";;") || has(";&") || isInBackticks && has("`") { return last }
+      if Self.closers.contains(where: { hasKeyword($0) }) { return last }
       let start = index
+      last = start
       try statement(killed: &killed)
       let end = tokenEnd
       skipBlanks()

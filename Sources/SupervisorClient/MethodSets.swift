@@ -165,6 +165,7 @@ package enum MethodSets {
     "schedule.resume",
     "schedule.delete",
     "schedule.trigger",
+    "schedule.backfill",
     "worker.list",
     "work.fetch",
     "work.renew",

@@ -31,6 +31,12 @@ package struct ProgressLine: ~Copyable {
     isDrawn = false
   }
 
+  package static func bar(_ done: Int, of total: Int) -> String {
+    let width = 24
+    let filled = min(width, width * done / max(total, 1))
+    return "[\(String(repeating: "#", count: filled))\(String(repeating: "-", count: width - filled))]"
+  }
+
   /// Elapsed time for people: `4.2 s`, `3 min 07 s`, `2 h 05 min`.
   package static func elapsed(_ duration: Duration) -> String {
     let (seconds, attoseconds) = duration.components

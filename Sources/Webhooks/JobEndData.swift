@@ -32,6 +32,7 @@ package enum JobEndData {
         data["executed_on"] = .string(attempt.node.rawValue)
       }
     }
+    if MessageText.isSkip(event) { data["skipped"] = true }
     if event.kind == .completed { return .object(data) }
     if let dashboard = await hook.dashboard() {
       data["url"] = .string(DashboardLink(dashboard).to("job", logged.job.rawValue))

@@ -65,7 +65,8 @@ public struct Webhook: Sendable {
   }
 
   func wants(_ logged: LoggedEvent) -> Bool {
-    filter.matches(logged) && (!scheduledOnly.contains(logged.event.kind) || Schedule.firing(of: logged.job) != nil)
+    filter.matches(logged) && !MessageText.isUnused(logged.event)
+      && (!scheduledOnly.contains(logged.event.kind) || Schedule.firing(of: logged.job) != nil)
   }
 
   func isSameRevision(as other: Webhook) -> Bool {

@@ -54,7 +54,7 @@ package struct OfflineCheck {
     var pipeline = JSONObject()
     pipeline["steps"] = steps
     let parsed = parse(pipeline, at: "") { params in try JobGraph.steps(params.optional("steps")) }
-    for step in parsed ?? [] { add(job: step.fields, at: "steps.\(step.name)") }
+    for step in parsed ?? [] where !step.isCondition { add(job: step.fields, at: "steps.\(step.name)") }
   }
 
   /// - Parameter job: any of the fields of a job.

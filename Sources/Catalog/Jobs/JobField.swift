@@ -80,6 +80,15 @@ package struct JobField: Sendable {
     JobField(name: "strict", form: .flag).option(\.rules.strict, Params.statedRule) { $0.map { .bool($0) } },
     JobField(name: "always", contexts: [.step]).rule(\.rules.always),
     JobField(name: "allow_failure", contexts: [.step]).rule(\.rules.allowsFailure),
+    JobField(name: "is_condition", contexts: []).rule(\.rules.isCondition),
+    JobField(name: "is_list", contexts: [], traits: [.keepsResult]).rule(\.rules.isList),
+    JobField(name: "if_job", contexts: []).option(\.branch.condition, Params.conditionJob) {
+      $0.map { .string($0.rawValue) }
+    },
+    JobField(name: "skip_with", contexts: [.step]).option(\.branch.skipWith, Params.jobIDs) {
+      JSON(strings: $0.map(\.rawValue))
+    },
+    JobField(name: "item_from", contexts: []).option(\.branch.itemFrom, Params.itemSource) { $0?.json },
     JobField(name: "wait_for").option(\.waitFor, Params.waitFor) { $0.map { .string($0.rawValue) } },
     JobField(name: "array_size", form: .number, contexts: [], traits: [.notCopied, .notShown, .keepsResult])
       .option(\.arraySize, Params.arraySize) { $0.map { .int(Int64($0)) } },

@@ -37,7 +37,12 @@ package enum JobGraph: Sendable {
       if let step { variables["HERO_STEP"] = .string(step) }
       if let item {
         variables["HERO_INDEX"] = .string("\(item.number)")
-        variables["HERO_ITEM"] = .string(item.text)
+        // The item of a computed array is not known yet.
+        if template["item_from"] == nil { variables["HERO_ITEM"] = .string(item.text) }
+      }
+      var template = template
+      if let item, template["item_from"] != nil {
+        template.merge(["index": .int(Int64(item.number))], into: "item_from")
       }
       name = GraphPosition(step: step, index: item?.number).text
       (self.step, self.run, self.template, self.variables) = (step, run, template, variables)
@@ -69,10 +74,7 @@ package enum JobGraph: Sendable {
   package static let maximumSources = 1000
 
   /// Parses the field `steps`, and puts them in order.
-  /// - Parameter maximumDependencies: the limit for each job.
-  package static func steps(_ json: JSON?, maximumDependencies: Int = maximumDependencies) throws(InvalidDefinition)
-    -> [PipelineStep]
-  {
+  package static func steps(_ json: JSON?) throws(InvalidDefinition) -> [PipelineStep] {
     guard let entries = json?.objectValue, (1...maximumSteps).contains(entries.count) else {
       throw InvalidDefinition("steps", "expected a mapping from names to 1 to \(maximumSteps) steps")
     }
@@ -88,16 +90,19 @@ package enum JobGraph: Sendable {
       steps.append(step)
       jobs += step.jobCount
       // This throws, before further arrays are expanded.
-      if jobs > PipelineLinks.maximumJobs { try PipelineLinks(steps).check(maximumDependencies: maximumDependencies) }
+      if jobs > PipelineLinks.maximumJobs { try PipelineLinks(steps).check() }
     }
+    steps = try PipelineStep.addBranches(to: steps)
     try PipelineStep.orderAlwaysLast(&steps)
     let order = DependencyOrder(steps.map { ($0.name, $0.dependencies) })
     guard order.blocked.isEmpty else {
       let names = order.blocked.map { steps[$0].name }.joined(separator: ", ")
       throw InvalidDefinition("steps", "a dependency cycle blocks \(names)")
     }
-    try PipelineLinks(steps).check(maximumDependencies: maximumDependencies)
-    return order.sorted.map { steps[$0] }
+    try PipelineLinks(steps).check()
+    steps = order.sorted.map { [steps] in steps[$0] }
+    PipelineStep.pruneSkips(&steps)
+    return steps
   }
 
   /// Returns the jobs of a run, in the order of submission.
@@ -118,7 +123,7 @@ package enum JobGraph: Sendable {
 
   private static func members(_ job: JSONObject, for items: [Item], in run: Run, step: String? = nil) -> [Member] {
     var job = job
-    job["array_size"] = .int(Int64(items.count))
+    if job["item_from"] == nil { job["array_size"] = .int(Int64(items.count)) }
     return items.map { Member(job, in: run, step: step, item: $0) }
   }
 }

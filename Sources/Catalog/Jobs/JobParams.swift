@@ -49,10 +49,12 @@ extension Params {
     var options = JobOptions()
     for field in JobField.options where optional(field.name) != nil { try field.parse?(self, field.name, &options) }
     try checkRules(of: &options)
+    try checkBranchRules(options.rules)
     if let runAt = options.runAt, let deadline = options.startBefore, deadline <= runAt {
       throw invalid("start_before", expected: "a time after run_at (\(runAt)), or the job can never start")
     }
-    options.after += Set(options.attachments.inputFrom.values).subtracting(options.after).sorted()
+    options.after += Set(options.attachments.inputFrom.values).union(options.branch.sources).subtracting(options.after)
+      .sorted()
     return options
   }
 

@@ -19,6 +19,9 @@ struct PipelineLinks {
 
   func after(_ step: PipelineStep) -> [GraphPosition] { step.after.flatMap { members[$0] ?? [] } }
 
+  /// The first member of an array stands for all.
+  func firstMembers(of steps: [String]) -> [GraphPosition] { steps.compactMap { members[$0]?.first } }
+
   func sources(of step: PipelineStep) -> [(directory: String, member: GraphPosition)] {
     step.sources.flatMap { source -> [(directory: String, member: GraphPosition)] in
       let jobs = members[source.step] ?? []
@@ -28,9 +31,9 @@ struct PipelineLinks {
     }
   }
 
-  /// Refuses array and `always` steps that make the pipeline too large or its names ambiguous.
-  func check(maximumDependencies: Int) throws(InvalidDefinition) {
-    guard steps.contains(where: { $0.items != nil || $0.isAlways }) else { return }
+  /// Refuses arrays, conditions and `always` steps that make the pipeline too large or its names ambiguous.
+  func check() throws(InvalidDefinition) {
+    guard steps.contains(where: { $0.items != nil || $0.isAlways || $0.isCondition }) else { return }
     var owners: [String: String] = [:]
     var (links, bytes) = (0, 0)
     for step in steps {
@@ -47,7 +50,7 @@ struct PipelineLinks {
       let limits: [(count: Int, maximum: Int, subject: String)] = [
         (owners.count, Self.maximumJobs, "jobs in a pipeline"),
         (
-          dependencies, maximumDependencies,
+          dependencies, JobGraph.maximumDependencies,
           "dependencies of a job" + (step.isAlways ? "; always waits for all others" : "")
         ),
         (sourceCount, JobGraph.maximumSources, "dependencies in input_from"),

@@ -14,13 +14,16 @@ package struct PipelineStep: Sendable {
   package let exclude: [String]
   /// Set if the step is an array.
   let items: [JobGraph.Item]?
-  private(set) var after: [String]
+  var after: [String]
+  var branch: StepBranch
   let sources: [(directory: String, step: String)]
-  /// Whether the step was written with `after` or `input_from`, even an empty one.
+  /// Whether the step was written with `after`, `input_from` or a list's step, even an empty one.
   let declaresOrder: Bool
 
   /// These do not pass into the job. Where a job names uploads and jobs, they name local files and steps.
-  private static let ownKeys = ["file", "stdin", "inputs", "exclude", "after", "input_from", "array"]
+  private static let ownKeys = [
+    "file", "stdin", "inputs", "exclude", "after", "input_from", "array", "if", "skip_with",
+  ]
   private static let jobKeys = JobField.names(in: .step).filter { !ownKeys.contains($0) }
 
   package var dependencies: [String] { after + sources.map(\.step) }
@@ -64,10 +67,14 @@ package struct PipelineStep: Sendable {
     inputs = try texts("inputs")
     exclude = try texts("exclude")
     if inputs.isEmpty, !exclude.isEmpty { throw InvalidDefinition("\(path).exclude", "needs inputs") }
+    branch = try StepBranch(object, at: path)
+    let (list, skipWith) = (branch.list, try texts("skip_with"))
     after = try texts("after")
-    declaresOrder = object["after"] != nil || object["input_from"] != nil
+    for name in [list?.step].compactMap(\.self) + skipWith where !after.contains(name) { after.append(name) }
+    declaresOrder = object["after"] != nil || object["input_from"] != nil || list != nil
     items = try object["array"].map { (value) throws(InvalidDefinition) in
-      try Self.arrayItems(value, at: "\(path).array")
+      if let list { return (1...list.maximum).map { ($0, "") } }
+      return try Self.arrayItems(value, at: "\(path).array")
     }
     if let named = object["input_from"]?.objectValue {
       sources = try named.members.map { (entry) throws(InvalidDefinition) in
@@ -80,6 +87,16 @@ package struct PipelineStep: Sendable {
     } else {
       sources = try texts("input_from").map { ($0, $0) }
     }
+    branch.skipWith = object["skip_with"] != nil || isAlways ? skipWith : dependencies
+  }
+
+  /// Creates the step that runs another's condition, with that step's dependencies and inputs.
+  init(condition command: String, of step: PipelineStep, _ branch: StepBranch) {
+    (name, after, sources, self.branch) = (step.conditionName, step.after, step.sources, branch)
+    (inputs, exclude, declaresOrder) = (step.inputs, step.exclude, step.declaresOrder)
+    (script, stdin, items) = (nil, nil, nil)
+    fields = JSONObject(members: step.fields.members.filter { StepBranch.sharedFields.contains($0.key) })
+    (fields["payload"], fields["executor"]) = (.string(command), "shell")
   }
 
   private static func arrayItems(_ value: JSON, at path: String) throws(InvalidDefinition) -> [JobGraph.Item] {
@@ -88,7 +105,7 @@ package struct PipelineStep: Sendable {
     let elements = value.arrayValue ?? []
     let texts = elements.compactMap(\.stringValue)
     guard texts.count == elements.count, (1...maximum).contains(texts.count) else {
-      throw InvalidDefinition(path, "expected ranges such as 1-20, or a list of 1 to \(maximum) strings")
+      throw InvalidDefinition(path, "expected ranges such as 1-20, a list of 1 to \(maximum) strings, or {from: STEP}")
     }
     return texts.enumerated().map { ($0.offset + 1, $0.element) }
   }
@@ -121,6 +138,7 @@ package struct PipelineStep: Sendable {
     var results = JSONObject()
     for (directory, member) in links.sources(of: self) { results[directory] = .string(run.id(of: member.text)) }
     if !results.isEmpty { job.merge(results, into: "input_from") }
+    addBranchFields(to: &job, in: run, links)
     return job
   }
 }

@@ -14,6 +14,8 @@ package struct ResumePlan: Sendable {
     package var started, ended: Stamp?
     /// Whether it has completed under another release than its runner's current one.
     package var hasOtherRelease = false
+    /// `JobRecord.isUnused`.
+    package var isUnused = false
 
     package init(_ job: Job, _ status: JobStatus) { (self.job, self.status) = (job, status) }
 
@@ -98,7 +100,7 @@ package struct ResumePlan: Sendable {
           if old.hasOtherRelease { ofOtherReleases.append(job.id) }
           continue
         }
-        if let reason, old.status == .completed { discarded.append((job.id, reason)) }
+        if let reason, old.status == .completed, !old.isUnused { discarded.append((job.id, reason)) }
       } else if known.contains(job.id) || (roster == nil && repeatedDependency == nil) {
         missing.append(job.id)
       }
@@ -118,6 +120,8 @@ package struct ResumePlan: Sendable {
       // One that has failed may have done part of its work.
       cleanUps = stored.filter { $0.job.rules.always && $0.status.isFinal }.map(\.job.id)
     }
-    discarded += removed.filter { byID[$0]?.status == .completed }.map { (id: $0, reason: Reason.removed) }
+    discarded += removed.filter { byID[$0]?.status == .completed && byID[$0]?.isUnused == false }.map {
+      (id: $0, reason: Reason.removed)
+    }
   }
 }

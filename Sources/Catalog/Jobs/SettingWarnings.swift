@@ -72,7 +72,7 @@ package struct SettingWarnings {
     var jobs: [(path: String, fields: JSONObject)] = []
     if case .job(let fields) = graph { jobs = [("job", fields)] }
     if case .pipeline(let steps) = graph {
-      jobs = steps.map { ("steps.\($0.name)", defaults.overridden(by: $0.fields)) }
+      jobs = steps.filter { !$0.isCondition }.map { ("steps.\($0.name)", defaults.overridden(by: $0.fields)) }
     }
     // Many steps may inherit one mistake.
     var seen: Set<ExactText> = []

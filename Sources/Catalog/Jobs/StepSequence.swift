@@ -12,8 +12,10 @@ package struct StepSequence {
     self.policy = policy
   }
 
-  /// Whether any step has `after` or `input_from`, even an empty one.
-  package var hasDependencies: Bool { steps.contains { $0.fields["after"] != nil || $0.fields["input_from"] != nil } }
+  /// Whether any step has `after`, `input_from` or a list's step, even an empty one.
+  package var hasDependencies: Bool {
+    steps.contains { $0.fields["after"] != nil || $0.fields["input_from"] != nil || $0.fields["array"]?["from"] != nil }
+  }
 
   /// The number of steps without `always`.
   package var ordinaryCount: Int { steps.count { !Self.isAlways($0.fields) } }
@@ -81,15 +83,21 @@ package struct StepSequence {
     Self.isAlways(fields) || (fields["on_failure"] ?? policy) == .string(DependencyPolicy.run.rawValue)
   }
 
-  /// Returns the steps with further dependencies. An invalid `after` stays invalid.
+  /// Returns the steps with further dependencies, which pass on no skip. An invalid `after` stays invalid.
   private func adding(_ dependencies: (String, JSONObject) -> [String]) -> JSONObject {
-    JSONObject(
+    let maySkip = steps.contains { $0.fields["if"] != nil || $0.fields["array"]?["from"] != nil }
+    return JSONObject(
       members: steps.map { name, given in
         var fields = given
         let own = given["after"].map { $0.arrayValue ?? [$0] } ?? []
         let named = Set(own)
         let added = dependencies(name, given).map(JSON.string).filter { !named.contains($0) }
         if !added.isEmpty { fields["after"] = .array(own + added) }
+        if maySkip, !added.isEmpty, given["skip_with"] == nil, let step = try? PipelineStep(name, .object(given)),
+          !step.isAlways
+        {
+          fields["skip_with"] = JSON(strings: step.branch.skipWith)
+        }
         return (name, .object(fields))
       })
   }

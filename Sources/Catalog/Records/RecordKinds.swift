@@ -26,6 +26,8 @@ extension RecordKind {
   package static let failureStreak = RecordKind(rawValue: 82)
   package static let firingGap = RecordKind(rawValue: 83)
   package static let scheduleLeftovers = RecordKind(rawValue: 84)
+  package static let backfill = RecordKind(rawValue: 91)
+  package static let backfillProgress = RecordKind(rawValue: 92)
   package static let alert = RecordKind(rawValue: 34)
   package static let login = RecordKind(rawValue: 35)
   package static let health = RecordKind(rawValue: 40)
@@ -104,6 +106,8 @@ extension RecordKind {
     .scheduleSource: (.export, .standard),
     .scheduleTriggers: (.export, .standard),
     .scheduleRuns: (.export, .standard),
+    .backfill: (.export, .standard),
+    .backfillProgress: (.export, .standard),
     .lastFiring: (.export, .standard),
     .runNote: (.export, .withCutoff),
     .alert: (.export, .standard),

@@ -151,7 +151,8 @@ public struct Schedule: Hashable, Sendable {
     return Job(
       id: Self.id(of: name, at: time), callerID: job.callerID, contextID: job.contextID, payload: job.payload,
       runner: job.runner, executor: job.executor, timeoutSeconds: job.timeoutSeconds, environment: job.environment,
-      options: options)
+      options: options
+    ).dated(scheduledTime(time))
   }
 
   /// Returns a firing's job id, such as `name@2026-11-24T02:00:00Z`. `time` is in seconds since 1970 UTC.

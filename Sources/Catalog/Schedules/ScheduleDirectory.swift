@@ -63,6 +63,14 @@ public final class ScheduleDirectory: Sendable {
   /// Returns a schedule's notes, which are empty if it is unknown.
   package func notes(of name: ScheduleName) -> ScheduleNotes { notesByName[name.rawValue] ?? ScheduleNotes() }
 
+  package var backfills: [ScheduleName: BackfillStatus] {
+    var found: [ScheduleName: BackfillStatus] = [:]
+    for (name, notes) in notesByName.all {
+      if let status = notes.backfill { found[ScheduleName(trusted: name.rawValue)] = status }
+    }
+    return found
+  }
+
   /// The failing schedules with their reasons, as `ScheduleMonitor` last found them.
   package var problems: [ScheduleName: String] {
     get { state.withLock { $0.problems } }
@@ -133,7 +141,8 @@ public final class ScheduleDirectory: Sendable {
     streaks.learn(record)
     let isCached = firings.learn(record) || notesByName.learn(record)
     guard isCached || record.kind == Schedule.kind, let name = try? ScheduleName(record.name.rawValue) else { return }
-    guard [Schedule.kind, .scheduleProblem, .scheduleTriggers].contains(record.kind) else { return changeLog.add(name) }
+    guard [Schedule.kind, .scheduleProblem, .scheduleTriggers, .backfill, .backfillProgress].contains(record.kind)
+    else { return changeLog.add(name) }
     let observer = state.withLock { state in
       if record.kind == Schedule.kind {
         let schedule = record.isRemoved ? nil : Schedule(name: name, body: record.body)
@@ -146,7 +155,7 @@ public final class ScheduleDirectory: Sendable {
     observer?(name)
   }
 
-  /// - Parameter observer: called whenever a schedule, its problem or its triggers have changed.
+  /// - Parameter observer: called whenever a schedule, its problem, its triggers or its backfill have changed.
   package func observe(_ observer: @escaping @Sendable (ScheduleName) -> Void) {
     state.withLock { $0.observer = observer }
   }

@@ -15,7 +15,8 @@ package struct ScheduleNotes: Sendable {
 
   /// The record kinds of all notes.
   static let kinds: [RecordKind] = [
-    .scheduleProblem, .scheduleSource, .scheduleTriggers, .scheduleRuns, .firingGap, .scheduleLeftovers,
+    .scheduleProblem, .scheduleSource, .scheduleTriggers, .scheduleRuns, .firingGap, .scheduleLeftovers, .backfill,
+    .backfillProgress,
   ]
 
   /// Why the runner's owner cannot create the schedule's jobs.
@@ -31,6 +32,10 @@ package struct ScheduleNotes: Sendable {
   package private(set) var gap: FiringGap?
   /// The latest run whose leftover processes were killed.
   package private(set) var leftoverRun: LeftoverRun?
+  private var backfillRequest: Backfill?
+  private var backfillProgress: BackfillProgress?
+
+  package var backfill: BackfillStatus? { backfillRequest.map { BackfillStatus($0, backfillProgress) } }
 
   /// The time of the latest of `runs` that has completed.
   package var lastSuccess: Int64? { runs.first { JobStatus(exactly: $0.outcome) == .completed }?.time }
@@ -45,6 +50,8 @@ package struct ScheduleNotes: Sendable {
     case .scheduleRuns: runs = Self.runs(in: record)
     case .firingGap: gap = record.isRemoved ? nil : try? FiringGap(wireBytes: record.body)
     case .scheduleLeftovers: leftoverRun = record.isRemoved ? nil : try? LeftoverRun(wireBytes: record.body)
+    case .backfill: backfillRequest = record.isRemoved ? nil : try? Backfill(wireBytes: record.body)
+    case .backfillProgress: backfillProgress = record.isRemoved ? nil : try? BackfillProgress(wireBytes: record.body)
     case .scheduleProblem: problem = text.map { ($0, record.author) }
     case .scheduleSource: (source, sourceNode) = (text.flatMap { Source(exactly: $0) } ?? .api, record.author)
     default: triggers = (text ?? "").fields(separatedBy: " ").compactMap { Int64($0) }.filter(Schedule.dates.contains)

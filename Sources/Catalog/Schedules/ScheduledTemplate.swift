@@ -103,7 +103,7 @@ extension Schedule {
     }
     var run = try await found.expand(
       Self.id(of: name, at: time), given: Params(template.params, path: "params"), caller: Self.caller(of: name),
-      trace: nil, options: RunOptions())
+      trace: nil, options: RunOptions(scheduledTime: scheduledTime(time)))
     var plain = self
     plain.job = run.root
     // A closing job never starts, so a limit key cannot keep such runs apart.

@@ -51,7 +51,7 @@ struct WallClock: Sendable {
   }
 
   /// Returns the zone's offset east of UTC, in seconds.
-  private func offset(at time: Int64) -> Int64 { zone.map { hero_utc_offset($0, time) } ?? 0 }
+  func offset(at time: Int64) -> Int64 { zone.map { hero_utc_offset($0, time) } ?? 0 }
 
   /// When an expression fires next, in seconds since 1970 UTC.
   ///

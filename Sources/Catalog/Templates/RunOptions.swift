@@ -3,18 +3,20 @@ import JobModel
 
 /// What the caller of `template.run` decides about a run's start.
 package struct RunOptions: Sendable {
-  package static let fields = ["priority", "run_at", "after"]
+  package static let fields = ["priority", "run_at", "after", "scheduled_at"]
 
   private var priority: Int?
   private var runAt: Timestamp?
   private(set) var after: [JobID] = []
+  private(set) var scheduledTime: ScheduledTime?
 
-  package init() {}
+  package init(scheduledTime: ScheduledTime? = nil) { self.scheduledTime = scheduledTime }
 
   package init(_ params: Params) throws(JSONRPCError) {
     let options = try params.jobOptions()
     if params.optional("priority") != nil { priority = options.priority }
     (runAt, after) = (options.runAt, options.after)
+    scheduledTime = try params.scheduledTime("scheduled_at")
   }
 
   /// Gives the priority to all jobs, and the conditions to those that wait for no other step.

@@ -69,11 +69,20 @@ package struct Template: Sendable {
 
   /// Unlike a file, the API gives steps no order of their own.
   package var orderWarning: String? {
-    guard case .steps(let steps) = work, steps.count(where: { !$0.isAlways }) > 1,
+    guard case .steps(let steps) = work, steps.count(where: { !$0.isAlways && !$0.isCondition }) > 1,
       !steps.contains(where: \.declaresOrder)
     else { return nil }
     return "template \(name): steps: none depends on another, so they start together and a failure stops none; "
       + "order them with after, or give one \"after: []\" if that is intended"
+  }
+
+  /// Whether it needs `ClusterFeature.branches`.
+  var usesBranches: Bool {
+    guard case .steps(let steps) = work else { return false }
+    let counts = Dictionary(steps.map { ($0.name, $0.jobCount) }) { $1 }
+    let hasNewKey = written["steps"]?.objectValue?.members.contains { $0.value["skip_with"] != nil } == true
+    return hasNewKey
+      || steps.contains { $0.usesBranches || Set($0.dependencies).reduce(0) { $0 + (counts[$1] ?? 0) } > 1000 }
   }
 
   var hasAlwaysStep: Bool { if case .steps(let steps) = work { steps.contains(where: \.isAlways) } else { false } }

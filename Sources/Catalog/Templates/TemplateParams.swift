@@ -79,10 +79,7 @@ extension Template {
 
   private static func parseSteps(_ params: Params, runner given: RunnerName?) throws(JSONRPCError) -> ParsedWork {
     var steps: [PipelineStep]
-    // Version 0.4.0 cannot read a template in which a job has more dependencies.
-    do throws(InvalidDefinition) {
-      steps = try JobGraph.steps(params.optional("steps"), maximumDependencies: 1000)
-    } catch {
+    do throws(InvalidDefinition) { steps = try JobGraph.steps(params.optional("steps")) } catch {
       throw .invalidParams(field: params.field(error.path), expected: "valid steps", problem: error.message)
     }
     var named: [RunnerName] = []

@@ -94,7 +94,9 @@ extension Template {
       as: JobGraph.Run(prefix: name.rawValue, context: nil), over: defaults.withJobDefaults(caller: nil))
     var seen: Set<String?> = []
     var jobs: [Job] = []
-    for member in all where seen.insert(member.step).inserted {
+    // A fault in a field that a condition shares is its step's.
+    let isCondition = { (member: JobGraph.Member) in member.template["is_condition"] != nil }
+    for member in all.filter({ !isCondition($0) }) + all.filter(isCondition) where seen.insert(member.step).inserted {
       let place = Params(JSONObject(), path: path).field(member.step.map { "steps.\($0)" } ?? "job")
       jobs.append(try Params(member.job, path: place).asJob(defaults: hasDefaults))
     }

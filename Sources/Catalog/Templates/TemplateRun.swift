@@ -48,13 +48,19 @@ extension Template {
     let mark = RunMark(template: key, run: id, role: hasSteps ? .step : .job, generation: generation)
     let readable = Set(runners)
     var (jobs, digests): ([Job], [UInt8]) = ([], [])
-    for member in members {
+    for (index, member) in members.enumerated() {
       guard member.id.utf8.count <= JobID.maximumBytes else {
         throw .invalidField(
           "params.id", "is too long: with \".\(member.name)\" it may have \(JobID.maximumBytes) bytes")
       }
       var fields = member.job
       let job = try Params(fields, path: member.step.map { "steps.\($0)" } ?? "job").asJob(defaults: hasDefaults)
+        .dated(options.scheduledTime)
+      // The digest lacks the time, so that it tells only whether the definition has changed.
+      for name in [ScheduledTime.variable, ScheduledTime.dateVariable] where options.scheduledTime != nil {
+        guard let value = job.environment[name] else { continue }
+        members[index].template.merge([name.rawValue: .string(value)], into: "env_vars")
+      }
       let marked = job.reading(from: readable).changingOptions { ($0.runMark, $0.trace) = (mark, trace) }
       let release = hasSteps && job.executor != .task ? releases[job.runner] : nil
       jobs.append(release == nil ? marked : marked.with(release: release))
@@ -69,7 +75,7 @@ extension Template {
     (fields["runner"], fields["payload"]) = (.string(runner.rawValue), .string("template \(name)"))
     fields["executor"] = .string(ExecutorName.echo.rawValue)
     let digest = SHA256.digest(digests).prefix(16).hexadecimal
-    let closing = try Params(fields, path: "params").asJob().changingOptions {
+    let closing = try Params(fields, path: "params").asJob().dated(options.scheduledTime).changingOptions {
       ($0.after, $0.onFailure, $0.trace) = (jobs.map(\.id), .run, trace)
       $0.runMark = RunMark(template: key, run: id, role: .closing, digest: digest, generation: generation)
     }

@@ -48,6 +48,7 @@ package struct TemplateWriter: Sendable {
       try await mistakes.refuse(job, at: params.field(path), on: nil, replacing: directory[wanted.name]?.payloads ?? [])
     }
     try host.requireJoined()
+    if wanted.usesBranches { try await records.require(.branches, of: host) }
     let stored = try await records.adopts(.newDefaults, of: host) ? wanted : wanted.withoutDefaults
     let body = stored.body
     try await store([wanted.key]) { (_, known, all) throws(JSONRPCError) in
@@ -152,6 +153,8 @@ extension TemplateWriter: DefinitionWriter {
     // A template is stored as it was sent, and a file cannot spell all that the API can.
     if let present, present.definition.isSpelling(of: value.definition) { return present }
     if try await records.mayAdopt(.newDefaults, of: host) { return value }
+    // This throws, with the members that lack it.
+    if value.usesBranches { try await records.require(.branches, of: host) }
     let lacking = value.withoutDefaults
     return present.flatMap { $0.definition.isSpelling(of: lacking.definition) ? $0 : nil } ?? lacking
   }
@@ -166,6 +169,7 @@ extension TemplateWriter: DefinitionWriter {
     // Of the others, only the owner changes.
     let values = wanted.filter { directory[$0.name]?.definition.isSpelling(of: $0.definition) != true }
     if values.isEmpty { return }
+    if values.contains(where: \.usesBranches) { try await records.require(.branches, of: host) }
     let adopts = try await records.adopts(.newDefaults, of: host)
     let bodies = Dictionary(values.map { ($0.key, (adopts ? $0 : $0.withoutDefaults).body) }) { $1 }
     let sizes = bodies.mapValues(\.count)

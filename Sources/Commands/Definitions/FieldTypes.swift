@@ -8,7 +8,7 @@ struct FieldTypes {
 
   /// The numeric fields, besides those that end in `seconds`.
   private static let numbers = JobField.names(of: .number).union([
-    "concurrency", "starts", "factor", "jitter", "for", "count", "retries",
+    "concurrency", "starts", "factor", "jitter", "for", "count", "retries", "max",
   ])
   private static let switches = JobField.names(of: .flag).union(["allow_private", "worker", "sequential", "failover"])
   private static let booleans = ["true": true, "yes": true, "on": true, "false": false, "no": false, "off": false]

@@ -104,6 +104,7 @@ extension FileSection {
     "directory": [FileKey("directory", "directory working_dir workdir")],
     "inputs": [FileKey("inputs", "inputs input", .listOrText), FileKey("exclude", "", .listOrText)],
     "args": [FileKey("args", "args arg", .list)], "artifacts": [FileKey("artifacts", "artifacts artifact", .list)],
+    "skip_with": [FileKey("skip_with", "", .listOrText)],
     "input_from": [FileKey("input_from", "", .sources)], "secret_env": [FileKey("secret_env", "", .pairs)],
   ]
 
@@ -198,18 +199,20 @@ extension FileSection {
       "steps pipeline": "move them to the top level as templates: {NAME: {steps: …}}, and write template: NAME here",
       "node": "write require: node=NAME",
       "each_node nodes all_nodes": "a schedule starts one job; write one for each node, with require: node=NAME",
+      "start_date backfill": "run past dates with `schedule backfill NAME --from DATE --to DATE`",
       "on_calendar at when": "write cron: \"0 3 * * *\" or every: 5m", "description": "write it as a # comment",
     ])
 
   static let step = FileSection(
     "step",
-    jobKeys(in: .step) + [FileKey("array", "", .listOrText)],
+    jobKeys(in: .step) + [FileKey("array", "", .listOrText), FileKey("if")],
     advice: [
       "id context context_id": "a step's id and context follow from the run's --id",
-      "if when": "write always: true, or on_failure: run",
+      "when condition conditions precondition preconditions only_if run_if skip_if unless rules":
+        "write if: COMMAND, which skips the step if it exits with 1; always: true runs a step after a failure",
       "continue_on_error": "write allow_failure: true",
-      "matrix strategy each_line each_file parallel foreach for_each loop with_items":
-        "write array: [a, b] or array: 1-10, and use $HERO_ITEM",
+      "matrix strategy each_line each_file parallel foreach for_each loop with_items with_param each map expand fan_out":
+        "write array: [a, b], array: 1-10, or array: {from: STEP} for the lines that a step prints, and use $HERO_ITEM",
       "output outputs produces":
         "write artifacts: [FILE] here, and input_from: [STEP] in the step that reads STEP/artifacts/FILE",
       "steps uses with": "steps do not nest or call actions; write one command, which may have several lines",
@@ -222,7 +225,9 @@ extension FileSection {
       "description": "write it as a # comment",
       "id context context_id after on_failure input_from must_exist":
         "it differs between runs; pass the flag to `job run`, such as --id",
-      "unique unique_for array": "set it on a step",
+      "unique unique_for array if skip_with": "set it on a step",
+      "params parameters": "a template has parameters: define this under templates, and use `apply`; or pass --env",
+      "parallel": "write sequential: false, so that only dependencies order the steps",
       "jobs tasks stages": "write steps: {NAME: {command: TEXT, after: OTHER}}",
       "schedules services runners templates webhooks": "this is a file for `hero-supervisor apply -f`",
       "cron schedule every on": "to run it regularly, define it as a template with a schedule, and use `apply`",

@@ -14,7 +14,10 @@ struct FileSchema {
   private static let descriptions = [
     "payload": "The command or script.", "file": "A local file with the script, relative to this file.",
     "retries": "How often to try again after a failure, timeout or signal.",
-    "array": "Ranges such as 1-20, or a list of items; each gets a job.", "after": "The steps to wait for.",
+    "array": "Ranges such as 1-20, a list of items, or {from: STEP} for the lines that it prints; each gets a job.",
+    "if": "A shell command. The step runs if it exits with 0, and is skipped if it exits with 1.",
+    "skip_with": "The step is skipped if all of these are. Default: those in after and input_from.",
+    "after": "The steps to wait for.",
     "input_from": "The steps to wait for, and whose results to provide.", "inputs": "Local files for the workspace.",
     "exclude": "Patterns of files to leave out of an upload.", "stdin": "A local file for standard input.",
     "sequential": "Whether each step waits for those above it, besides its own dependencies. Default: true.",
@@ -102,6 +105,14 @@ struct FileSchema {
       case .code: [Self.text, Self.reference("code")]
       case .duration: [["type": ["number", "string"], "pattern": "^(none$|[ .0-9])"]]
       case .retries: [["type": ["integer", "string"], "pattern": "^[0-9]+$", "minimum": 0]]
+      case .listOrText where key.field == "array":
+        [
+          Self.text, Self.texts,
+          [
+            "type": "object", "properties": ["from": Self.text, "max": loosened(["type": "integer"])],
+            "required": ["from"], "additionalProperties": false,
+          ],
+        ]
       case .command, .listOrText: [Self.text, Self.texts]
       case .pairs, .sources:
         [

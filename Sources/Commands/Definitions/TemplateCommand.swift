@@ -13,7 +13,9 @@ struct TemplateCommand: ParsableCommand {
         hero-supervisor template show report
         hero-supervisor job run --template report --param TENANT=acme
       """,
-    subcommands: [TemplateListCommand.self, TemplateShowCommand.self, TemplateDeleteCommand.self])
+    subcommands: [
+      TemplateListCommand.self, TemplateShowCommand.self, TemplateRunsCommand.self, TemplateDeleteCommand.self,
+    ])
 }
 
 struct TemplateListCommand: AsyncParsableCommand {

@@ -30,9 +30,11 @@ struct ArrayCheck: Sendable {
   }
 
   /// Lists the jobs of a context, with `array_size`.
-  func list(_ context: String, fields: [String], limit: Int = .max) async throws(CommandFailure) -> JobQueryResults {
+  func list(_ context: String, fields: [String], limit: Int = .max, withUnused: Bool = false)
+    async throws(CommandFailure) -> JobQueryResults
+  {
     let query: JSONObject = ["context_id": .string(context), "fields": JSON(strings: fields + ["array_size"])]
-    var found = JobQueryResults()
+    var found = JobQueryResults(withUnused: withUnused)
     try await found.fetch(query, from: node, limit: limit)
     return found
   }

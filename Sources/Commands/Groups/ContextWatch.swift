@@ -9,6 +9,9 @@ struct ContextWatch {
     /// A final status, or "deleted".
     let status: String
     let createdAt: String?
+    let isSkipped: Bool
+    /// Whether it is an unused member of an array, which nobody is told about.
+    let isUnused: Bool
   }
 
   private let node: NodeConnection
@@ -25,6 +28,7 @@ struct ContextWatch {
   private var failingSince: ContinuousClock.Instant?
   private(set) var endedCount = 0
   private(set) var failedCount = 0
+  private(set) var unusedCount = 0
   /// The first job that has not ended, if it is queued.
   private(set) var queuedJob: String?
 
@@ -86,7 +90,7 @@ struct ContextWatch {
   }
 
   private mutating func poll() async throws(CommandFailure) {
-    var found = JobQueryResults()
+    var found = JobQueryResults(withUnused: true)
     var query: JSONObject = ["context_id": .string(context), "fields": ["status", "created_at"]]
     query["created_from"] = since.map { .string($0) }
     for status in ["completed", "failed", "timeout"] {
@@ -99,7 +103,9 @@ struct ContextWatch {
     // Queries miss a job that was deleted, or that is older than its predecessor.
     while let index = ends[reported...].firstIndex(where: { $0 == nil }) {
       do throws(CommandFailure) {
-        let job = try await node.call("job.status", ["job_id": .string(ids[index])])
+        var job = try await node.call("job.status", ["job_id": .string(ids[index])])
+        // Only the whole job tells whether it was skipped.
+        if job["status"] == "completed", job["started_at"] == .null { job = try await node.details(ofJob: ids[index]) }
         queuedJob = job["status"] == "queued" ? ids[index] : nil
         if job["completed_at"]?.isNull == false { note(job, at: index) }
         return
@@ -112,17 +118,14 @@ struct ContextWatch {
 
   private mutating func note(_ job: JSON, at index: Int) {
     guard ends[index] == nil else { return }
-    ends[index] = End(index: index, status: job[cell: "status"], createdAt: job["created_at"]?.stringValue)
-    endedCount += 1
+    ends[index] = End(
+      index: index, status: job[cell: "status"], createdAt: job["created_at"]?.stringValue,
+      isSkipped: job["skipped"] == true, isUnused: job["unused"] == true)
+    if job["unused"] == true { unusedCount += 1 } else { endedCount += 1 }
     if job[cell: "status"] != "completed" { failedCount += 1 }
   }
 
-  var bar: String {
-    let width = 24
-    let filled = width * endedCount / max(ids.count, 1)
-    let bar = String(repeating: "#", count: filled) + String(repeating: "-", count: width - filled)
-    return "[\(bar)]"
-  }
+  var bar: String { ProgressLine.bar(endedCount, of: ids.count - unusedCount) }
 
-  var counts: String { "\(endedCount)/\(ids.count)" + (failedCount > 0 ? ", \(failedCount) failed" : "") }
+  var counts: String { "\(endedCount)/\(ids.count - unusedCount)" + (failedCount > 0 ? ", \(failedCount) failed" : "") }
 }

@@ -59,10 +59,10 @@ final class ForegroundGroup: Sendable {
     // With --flatten, nothing is saved until all are known not to clash.
     var unsaved: [JobGraph.Member] = []
     var waiting = WaitingReason(warningOn: console)
-    var notRunCount = 0
+    var (notRunCount, placeholderCount) = (0, 0)
     // The first failed job of each step.
     var failures: [(step: String?, job: JSON)] = []
-    while let ends = try await watch.next() {
+    while let ends = try await watch.next()?.filter({ !$0.isUnused }) {
       await yieldToInterrupt()
       let results = await results(of: ends)
       let errors =
@@ -74,6 +74,8 @@ final class ForegroundGroup: Sendable {
           let isTask = group.members[end.index].template["executor"] == .string(ExecutorName.task.rawValue)
           var output = MemberOutput(id: id, status: end.status, isTask: isTask)
           output.mayHideFailure = group.members[end.index].template["allow_failure"] == .bool(true)
+          output.isSkipped = end.isSkipped
+          output.isCondition = group.members[end.index].step?.hasSuffix(".if") == true
           if group.isByNode { output.node = group.members[end.index].name }
           await output.fetch(result: results[id], stderr: errors[id], withLogs: !printsJSON, from: group.node)
           return output
@@ -81,6 +83,10 @@ final class ForegroundGroup: Sendable {
         if let outage = outputs.compactMap(\.problem).first(where: { $0.status == .unreachable }) { throw outage }
         for (end, output) in zip(part, outputs) {
           let member = group.members[end.index]
+          guard !output.isPlaceholder else {
+            placeholderCount += 1
+            continue
+          }
           if output.isNotRun { notRunCount += 1 }
           if let job = output.failedJob, failures.count < Self.maximumConcurrent,
             !failures.contains(where: { $0.step == member.step })
@@ -88,7 +94,8 @@ final class ForegroundGroup: Sendable {
             failures.append((member.step, job))
           }
           if !report(member, output) { incomplete.insert(member.id) }
-          guard member.template["artifacts"]?.elements.isEmpty == false, output.status != "deleted" else { continue }
+          guard member.template["artifacts"]?.elements.isEmpty == false, output.status != "deleted", !end.isSkipped
+          else { continue }
           unsaved.append(member)
         }
         if destination?.flatten != true { incomplete.formUnion(await saveArtifacts(of: exchange(&unsaved, with: []))) }
@@ -103,7 +110,7 @@ final class ForegroundGroup: Sendable {
     }
     try await destination?.refuseClashes(among: unsaved.map(\.id), on: group.node)
     incomplete.formUnion(await saveArtifacts(of: unsaved))
-    let total = counted(group.members.count, "job")
+    let total = counted(group.members.count - watch.unusedCount - placeholderCount, "job")
     if watch.failedCount > 0 {
       var hints: [String] = []
       for failure in failures where hints.isEmpty {
@@ -116,7 +123,7 @@ final class ForegroundGroup: Sendable {
         )
       }
       let rest = notRunCount > 0 ? ", \(notRunCount) not run" : ""
-      throw .failed("\(watch.failedCount - notRunCount) of \(total) failed\(rest)", hints: hints)
+      throw .failed("\(watch.failedCount - notRunCount - placeholderCount) of \(total) failed\(rest)", hints: hints)
     }
     if !incomplete.isEmpty {
       throw .failed("the output or artifacts of \(incomplete.count) of \(total) are incomplete")
@@ -165,6 +172,7 @@ final class ForegroundGroup: Sendable {
       StandardStreams.out(output.json.text + "\n")
     } else {
       if member.step != nil { console.notice("step \(member.name): \(output.outcome)\n") }
+      if output.isSkipped { return true }
       if member.step == nil || !output.isNotRun { output.print(to: console) }
     }
     guard let problem = output.problem else { return true }

@@ -39,6 +39,10 @@ struct GroupOptions: ParsableArguments {
     help: ArgumentHelp("With --template: set a parameter; may be repeated.", valueName: "name=value"),
     completion: .templateParameter)
   var param: [String] = []
+  @Option(
+    help: ArgumentHelp(
+      "With --template: the date or time that the run gets in HERO_DATE and HERO_SCHEDULED_AT.", valueName: "time"))
+  var scheduledAt: String?
 
   @Flag(help: "Keep the completed, unchanged steps of the run whose id follows or is in --id, and rerun the rest.")
   var resume = false
@@ -64,6 +68,7 @@ struct GroupOptions: ParsableArguments {
       throw ValidationError("--each-node cannot be combined with an array, a pipeline or a template")
     }
     if template == nil, !param.isEmpty { throw ValidationError("--param needs --template") }
+    if template == nil, scheduledAt != nil { throw ValidationError("--scheduled-at needs --template") }
     if template != nil, let flag = fields.definingFlag {
       throw ValidationError(
         "\(flag) cannot be combined with --template, which defines the jobs; pass values with --param")
@@ -118,6 +123,7 @@ struct GroupOptions: ParsableArguments {
     if let name = self.template {
       var call = try TemplateCall(name, parameters: param, id: runID(fields), callerID: fields.flags.caller, client)
       try await call.setOptions(fields, resumes: resume)
+      if let scheduledAt { try call.setScheduledTime(scheduledAt) }
       if resume { try await call.prepareToResume(choices) }
       if dryRun { return nil }
       let before = runID(fields) == nil ? EarlierRun.none : await EarlierRun(ofJob: call.run.prefix, on: call.node)

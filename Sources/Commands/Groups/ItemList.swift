@@ -1,5 +1,6 @@
 import Glibc
 import NodeSettings
+import Supervisor
 import Terminal
 
 /// The items of `--each-line`.
@@ -19,19 +20,12 @@ struct ItemList {
   init(_ path: String, isNULSeparated: Bool) throws(CommandFailure) {
     name = path == "-" ? "standard input" : path
     self.isNULSeparated = isNULSeparated
-    let bytes = Array(try read(path).utf8)
-    if isNULSeparated, !bytes.contains(0), bytes.contains(0x0A) {
+    let text = try read(path)
+    if isNULSeparated, !text.utf8.contains(0), text.utf8.contains(0x0A) {
       throw .usage("\(name) has lines but no NUL; omit --null")
     }
     // Splitting all at once would take gigabytes for a file of short lines, before any limit applies.
-    var (rest, number) = (bytes[...], 1)
-    while !rest.isEmpty {
-      let item = rest.prefix { isNULSeparated ? $0 != 0 : $0 != 0x0A && $0 != 0x0D }
-      try add(String(decoding: item, as: UTF8.self), number: number)
-      rest.removeFirst(item.count)
-      rest.removeFirst(rest.starts(with: "\r\n".utf8) ? 2 : min(rest.count, 1))
-      number += 1
-    }
+    for (number, item) in ItemLines(text, isNULSeparated: isNULSeparated) { try add(item, number: number) }
   }
 
   private func read(_ path: String) throws(CommandFailure) -> String {
@@ -53,7 +47,6 @@ struct ItemList {
   }
 
   private mutating func add(_ text: String, number: Int) throws(CommandFailure) {
-    if isNULSeparated ? text.isEmpty : text.allSatisfy(\.isWhitespace) { return }
     var place: String { "\(name): \(isNULSeparated ? "item" : "line") \(number)" }
     guard text.utf8.count <= Self.maximumItemBytes else {
       throw .usage("\(place) is longer than \(Self.maximumItemBytes) bytes")

@@ -14,6 +14,13 @@ struct MemberOutput: Sendable {
   private(set) var isPartial = false
   /// Whether the job may have `allow_failure`, which takes a further call to find out.
   var mayHideFailure = false
+  var isSkipped = false
+  /// Whether it may be a condition, which takes a further call to find out.
+  var isCondition = false
+  /// A condition's result, which is not its output.
+  private var decision: String?
+  /// Whether it has failed for want of an item, like the first member of its array.
+  private(set) var isPlaceholder = false
   private var allowedFailure: String?
   private var stdout: [UInt8] = []
   private var stderr: [UInt8] = []
@@ -32,6 +39,8 @@ struct MemberOutput: Sendable {
   /// The status as people read it.
   var outcome: String {
     if isNotRun { return "not run (\(culprit.map { "\($0) failed" } ?? error ?? status))" }
+    if isSkipped { return "skipped" }
+    if let decision { return decision }
     return site.map { "\(status) on \($0)" } ?? status
   }
 
@@ -43,6 +52,7 @@ struct MemberOutput: Sendable {
       error = "it was deleted"
       return
     }
+    if isSkipped { return }
     let deadline = ContinuousClock.now + ContextWatch.patience
     while true {
       do throws(CommandFailure) { return try await read(result, stderr, withLogs: withLogs, node) } catch {
@@ -70,6 +80,8 @@ struct MemberOutput: Sendable {
     if error != nil, let job = try? await node.silent.call("job.get", ["job_id": .string(id)]) {
       (isNotRun, site, culprit) = (job["not_run"] == true, JobShow.site(of: job), job["failed_step"]?["id"]?.cell)
       if !isNotRun { failedJob = job }
+      isPlaceholder = job["item_from"]?["index"]?.intValue ?? 1 > 1 && job["item"] == nil
+      if isPlaceholder { return }
     }
     let console = JobConsole()
     var (output, errors) = (LiveCopy("stdout", of: id, to: console), LiveCopy("stderr", of: id, to: console))
@@ -77,7 +89,10 @@ struct MemberOutput: Sendable {
     if mayHideFailure, result?["success"]?.stringValue == "" {
       allowedFailure = try await node.details(ofJob: id)["allowed_failure"]?.stringValue
     }
-    if error == nil, allowedFailure == nil {
+    if isCondition, error == nil, try await node.details(ofJob: id)["is_condition"] == true {
+      decision = result?["success"]?.stringValue
+    }
+    if error == nil, allowedFailure == nil, decision == nil {
       let exact = try await ExactResult.restore(result?["success"]?.stringValue, &output, from: node)
       (stdout, missing) = (exact.bytes, exact.missing)
       // The log stands in for a result that is too large for a response.
@@ -126,7 +141,8 @@ struct MemberOutput: Sendable {
     if let error {
       object["error"] = .string(error)
     } else if problem == nil || isPartial {
-      object["success"] = .string(String(decoding: stdout, as: UTF8.self))
+      object["success"] = .string(decision ?? String(decoding: stdout, as: UTF8.self))
+      if isSkipped { object["skipped"] = true }
       if String(validating: stdout, as: UTF8.self) == nil { object["base64"] = .string(Base64.encode(stdout)) }
       if let allowedFailure { object["allowed_failure"] = .string(allowedFailure) }
       if isTruncated { object["truncated"] = true }

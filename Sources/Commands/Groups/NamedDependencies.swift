@@ -124,7 +124,7 @@ struct NamedDependencies: Sendable {
 
   /// - Returns: a group with its members in order, or `nil` if the context has none.
   private func group(_ name: String, in context: String) async throws(CommandFailure) -> Target? {
-    let found = try await check.list(context, fields: ["env_vars"], limit: Self.maximumListed)
+    let found = try await check.list(context, fields: ["env_vars"], limit: Self.maximumListed, withUnused: true)
     let jobs = found.jobs.filter { GraphPosition(of: $0, in: name) != nil }
     let members = Set(jobs.compactMap { GraphPosition(of: $0, in: name) })
     if members.isEmpty { return nil }

@@ -12,7 +12,7 @@ struct Pipeline {
 
   /// Where relative paths start.
   private var directory: String { "\(file.directory)/" }
-  var stepCount: Int { steps.count }
+  var stepCount: Int { steps.count { !$0.isCondition } }
   var runners: [String] {
     steps.map { ($0.fields["runner"] ?? file.fields["runner"])?.cell ?? RunnerName.fallback.rawValue }
   }
@@ -56,6 +56,7 @@ struct Pipeline {
   func graph(over template: NewJob, _ options: JobFields, on node: NodeConnection) async throws(CommandFailure)
     -> JobGraph
   {
+    if steps.contains(where: \.usesBranches) { try await requireBranches(on: node) }
     // An upload is valid for one runner.
     var defaults: [JSON: JSONObject] = [:]
     var complete: [PipelineStep] = []
@@ -98,7 +99,9 @@ struct Pipeline {
         into: &step.fields)
       complete.append(step)
     }
-    let jobs = complete.map { ("steps.\($0.name)", template.fields.overridden(by: $0.fields)) }
+    let jobs = complete.filter { !$0.isCondition }.map {
+      ("steps.\($0.name)", template.fields.overridden(by: $0.fields))
+    }
     let retries = options.flags.retry.retryOn == nil ? ImpliedRetries(report: file.report, path: "") : nil
     warn(
       await node.settingWarnings(.fields) {
@@ -109,12 +112,23 @@ struct Pipeline {
     return .pipeline(complete)
   }
 
+  /// A node ignores a field that it does not know, and would run the steps regardless.
+  private func requireBranches(on node: NodeConnection) async throws(CommandFailure) {
+    let options = try await node.call("node.features", [:])["job_options"]?.elements ?? []
+    if options.contains(where: { $0["name"] == "if_job" }) { return }
+    throw CommandFailure(
+      message: "\(file.name): the node does not support if and array.from; it may be older than this program",
+      status: .refused)
+  }
+
   /// With dependencies of the whole run, `--on-failure run` is probably meant only for those.
   private func warningsAboutPolicy(_ options: JobFields) -> [String] {
     guard options.timing.onFailure == DependencyPolicy.run.rawValue,
       !options.timing.after.isEmpty || !options.files.inputFrom.isEmpty
     else { return [] }
-    let names = steps.filter { !$0.dependencies.isEmpty && !$0.isAlways && $0.fields["on_failure"] == nil }.map(\.name)
+    let names = steps.filter {
+      !$0.dependencies.isEmpty && !$0.isAlways && !$0.isCondition && $0.fields["on_failure"] == nil
+    }.map(\.name)
     if names.isEmpty { return [] }
     return [
       "--on-failure run also applies between the steps, so \(StepOrder.names(names)) will run after a failed step; "
@@ -128,7 +142,7 @@ struct Pipeline {
     (limits.bytes, limits.count) = (Int.max / 2, Int.max / 2)
     // Many steps may inherit the same inputs.
     var seen: Set<JSON> = []
-    for step in steps {
+    for step in steps where !step.isCondition {
       if seen.insert([JSON(strings: step.inputs), JSON(strings: step.exclude)]).inserted {
         do {
           var scan = FileScan(limits: limits, excluding: try Exclusions(step.exclude))

@@ -8,9 +8,14 @@ struct ResumeReport {
   let run: JobGraph.Run
   /// Whether it is known which steps the run had.
   let knowsRoster: Bool
+  /// The unused members of arrays, which people need not see.
+  var unused: Set<JobID> = []
+
+  private var kept: [JobID] { plan.kept.filter { !unused.contains($0) } }
 
   var text: String {
-    let lists = [("keep", plan.kept), ("run", plan.submitted), ("delete", plan.removed)].filter { !$0.1.isEmpty }
+    let lists = [("keep", kept), ("run", plan.submitted), ("delete", plan.removed.filter { !unused.contains($0) })]
+      .filter { !$0.1.isEmpty }
     var (reasons, steps): ([ResumePlan.Reason], [ResumePlan.Reason: [JobID]]) = ([], [:])
     for (id, reason) in plan.discarded {
       if steps[reason] == nil { reasons.append(reason) }
@@ -36,7 +41,7 @@ struct ResumeReport {
     guard !plan.cleanUps.isEmpty else { return repeats }
     return repeats + [
       (
-        "\(run.names(plan.cleanUps)) has run since, and may have undone a kept step: \(run.names(plan.kept))",
+        "\(run.names(plan.cleanUps)) has run since, and may have undone a kept step: \(run.names(kept))",
         "repeat such a step with --from STEP, or pass --yes if its work still stands"
       )
     ]

@@ -48,7 +48,8 @@ struct Resumption: Sendable {
         status: .refused)
     }
     try requireChoice(about: plan.ofOtherReleases)
-    let report = ResumeReport(plan: plan, run: run, knowsRoster: roster != nil)
+    let report = ResumeReport(
+      plan: plan, run: run, knowsRoster: roster != nil, unused: Set(stored.filter(\.isUnused).map(\.job.id)))
     if !choices.isDryRun { StandardStreams.error(report.text) }
     let needsConsent = !choices.isConfirmed && !choices.isDryRun
     if needsConsent, !Question.canBeAsked, let first = report.doubts.first {
@@ -104,7 +105,7 @@ struct Resumption: Sendable {
   }
 
   private func storedJobs(beside wanted: [Job]) async throws(CommandFailure) -> [ResumePlan.Stored] {
-    var found = JobQueryResults()
+    var found = JobQueryResults(withUnused: true)
     try await found.fetch(["context_id": .string(run.context), "fields": ["env_vars"]], from: node)
     try found.requireAll(of: run.prefix)
     let ids = Set(found.jobs.filter(isStep).map { $0[cell: "id"] }).union(wanted.map(\.id.rawValue))
@@ -130,12 +131,19 @@ struct Resumption: Sendable {
     guard status == .completed else { return stored }
     // The attempts of a worker name no release.
     let attempt = job["attempts"]?.elements.last
-    if let current = releases[stored.job.runner], stored.job.executor != .echo, attempt?["worker"] == nil {
+    let isSkipped = job["skipped"] == true
+    stored.isUnused = job["unused"] == true
+    if let current = releases[stored.job.runner], !isSkipped, stored.job.executor != .echo, attempt?["worker"] == nil {
       stored.hasOtherRelease = attempt?["release"] ?? .null != current
     }
     let history = try await node.call("job.history", ["job_id": .string(id)]).elements
     stored.formerEnds = Array(
       history.compactMap { JobStatus(exactly: $0[cell: "status"]) }.filter(\.isFinal).dropLast())
+    if isSkipped, let end = history.last(where: { $0["event"] == "job.completed" }) {
+      stored.ended = Timestamp(rfc3339: end[cell: "at"]).map { (end[cell: "node"], $0) }
+      stored.started = stored.ended
+      return stored
+    }
     guard let start = history.lastIndex(where: { $0["event"] == "job.started" }),
       let end = history[start...].firstIndex(where: { $0["event"] == "job.completed" })
     else { return stored }

@@ -15,6 +15,18 @@ struct TemplateCall {
   init(_ name: String, parameters: [String], id: String?, callerID: String?, _ client: ClientOptions)
     throws(CommandFailure)
   {
+    let values = try Self.values(parameters)
+    // With an id, the call can be repeated after a lost connection.
+    let id = id ?? "\(name):\([UInt8].random(count: 8).hexadecimal)"
+    node = try NodeConnection.open(client)
+    run = JobGraph.Run(prefix: id, context: nil)
+    self.name = name
+    request = ["name": .string(name), "params": .object(values), "id": .string(id)]
+    if let callerID { request["caller_id"] = .string(callerID) }
+  }
+
+  /// Parses the values of `--param`.
+  static func values(_ parameters: [String]) throws(CommandFailure) -> JSONObject {
     var values = JSONObject()
     for text in parameters {
       let parts = text.utf8.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false)
@@ -25,13 +37,14 @@ struct TemplateCall {
       guard values[parts[0]] == nil else { throw .usage("--param: \(quoted(parts[0])) is given twice") }
       values[parts[0]] = .string(parts[1])
     }
-    // With an id, the call can be repeated after a lost connection.
-    let id = id ?? "\(name):\([UInt8].random(count: 8).hexadecimal)"
-    node = try NodeConnection.open(client)
-    run = JobGraph.Run(prefix: id, context: nil)
-    self.name = name
-    request = ["name": .string(name), "params": .object(values), "id": .string(id)]
-    if let callerID { request["caller_id"] = .string(callerID) }
+    return values
+  }
+
+  /// Adds `--scheduled-at`. A time without a zone keeps its local date.
+  mutating func setScheduledTime(_ text: String) throws(CommandFailure) {
+    let time = try FlagValue.time("--scheduled-at", text).time.milliseconds / 1000
+    let offset = TimeText.offset(in: text) ?? TimeText.systemOffset(at: time)
+    request["scheduled_at"] = .string(ScheduledTime(time, offset: offset).text)
   }
 
   /// Adds `--priority`, `--run-at` and `--after`. A resumed run keeps its dependencies, unless they were given.
@@ -84,6 +97,11 @@ struct TemplateCall {
     }
     request["params"] = .object(values)
     if request["caller_id"] == nil { request["caller_id"] = former?["caller_id"] }
+    if request["scheduled_at"] == nil, let time = former?["env_vars"]?[ScheduledTime.variable.rawValue]?.stringValue,
+      Timestamp(rfc3339: time) != nil
+    {
+      request["scheduled_at"] = .string(time)
+    }
     var trial = request
     trial["dry_run"] = true
     let wanted = try await jobs(of: trial).map { $0["job"]?.objectValue ?? [:] }

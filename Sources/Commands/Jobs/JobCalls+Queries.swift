@@ -9,7 +9,8 @@ extension JobCalls {
   func matching(_ filter: JSONObject, in states: [JobStatus], _ action: JobAction) async throws(CommandFailure) -> (
     jobs: [JSON], missing: MissingMembers
   ) {
-    var found = JobQueryResults()
+    // A leftover member would count as skipped in a later run with the same id.
+    var found = JobQueryResults(withUnused: action.order == .any)
     var query = filter
     query["fields"] = action.order == .any ? ["runner", "status"] : ["runner", "status", "after", "always"]
     for state in states {

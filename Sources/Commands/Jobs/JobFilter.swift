@@ -24,7 +24,9 @@ struct JobFilter: ParsableArguments {
 
   @Option(help: "Only jobs with at least this many attempts.") var minAttempts: Int?
 
-  @Option(help: ArgumentHelp("Only jobs whose id, payload or error contains this (case-sensitive).", valueName: "text"))
+  @Option(
+    help: ArgumentHelp(
+      "Only jobs whose id, payload, error or run's NAME=VALUE contains this (case-sensitive).", valueName: "text"))
   var search: String?
   @Option(
     help: ArgumentHelp(

@@ -92,7 +92,7 @@ struct JobList: AsyncParsableCommand {
   }
 
   private static func remark(on job: JSON) -> String {
-    !Screen.isTerminal && job["not_run"] == true ? " (not run)" : ""
+    status(of: job) == JobShow.status(of: job) ? "" : " (\(JobShow.status(of: job)))"
   }
 
   /// Renders the compact table, meant for 80 columns.

@@ -8,6 +8,10 @@ struct JobQueryResults {
   private(set) var missing = MissingMembers()
   /// Whether the last query stopped at its limit.
   private(set) var hasMore = false
+  private let wantsUnused: Bool
+
+  /// - Parameter withUnused: also lists the unused members of arrays.
+  init(withUnused: Bool = false) { wantsUnused = withUnused }
 
   /// Throws if the list may lack a job of this array or pipeline.
   func requireAll(of group: String) throws(CommandFailure) {
@@ -45,7 +49,11 @@ struct JobQueryResults {
     repeat {
       // Ask for at most 1000 jobs per page.
       query["limit"] = .int(Int64(min(limit - jobs.count, 1000)))
-      let answer = try await node.answer(to: "jobs.query", .object(query))
+      var answer = try await node.answer(to: "jobs.query", .object(query))
+      if wantsUnused, answer.result["omits_unused"] == true {
+        query["unused"] = true
+        answer = try await node.answer(to: "jobs.query", .object(query))
+      }
       missing.add(answer)
       jobs += answer.result["jobs"]?.elements ?? []
       query["cursor"] = answer.result["next"]

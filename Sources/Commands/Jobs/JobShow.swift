@@ -97,7 +97,9 @@ struct JobShow: AsyncParsableCommand {
   }
 
   /// A job's status as people read it.
-  static func status(of job: JSON) -> String { job["not_run"] == true ? "not run" : job[cell: "status"] }
+  static func status(of job: JSON) -> String {
+    job["not_run"] == true ? "not run" : job["skipped"] == true ? "skipped" : job[cell: "status"]
+  }
 
   /// The rows that say why a job failed: its own error, or that of the step at fault.
   private static func failure(of job: JSON) -> [(String, String)] {
@@ -134,6 +136,7 @@ struct JobShow: AsyncParsableCommand {
       rows.append((name.replacing("_", with: " "), job[cell: name]))
     }
     if let payload = job["payload"]?.stringValue { rows.append(("payload", summary(payload))) }
+    if let item = job["item"]?.stringValue { rows.append(("item", summary(item))) }
     rows += options(of: job)
     if let reason = job["allowed_failure"]?.stringValue { rows.append(("allowed failure", summary(reason))) }
     if let output = job["result"]?["success"]?.stringValue { rows.append(("output", summary(output))) }
@@ -154,7 +157,11 @@ struct JobShow: AsyncParsableCommand {
         ["node", "executor", "timeout", "started at", "payload", "after", "on failure", "output"].contains($0.0)
       }
       for value in job["env_vars"]?.objectValue?.members ?? [] {
-        rows.append(("parameter", summary("\(value.key)=\(value.value.stringValue ?? "")")))
+        if value.key == ScheduledTime.variable.rawValue {
+          rows.append(("scheduled for", value.value.cell))
+        } else if value.key != ScheduledTime.dateVariable.rawValue {
+          rows.append(("parameter", summary("\(value.key)=\(value.value.stringValue ?? "")")))
+        }
       }
       let id = shellWord(job[cell: "id"])
       rows.append(("steps", "hero-supervisor job list --context \(id)"))
@@ -188,7 +195,8 @@ struct JobShow: AsyncParsableCommand {
     switch FileSection.step[name]?.shape {
     case .pairs where name == "resources": return ResourceFlags.text(value)
     case .commas: return value.elements.map(\.cell).joined(separator: ", ")
-    case .listOrText where name == "after": return summary(value.elements.map(\.cell).joined(separator: ", "))
+    case .listOrText where name == "after" || name == "skip_with":
+      return summary(value.elements.map(\.cell).joined(separator: ", "))
     case .limit, .unique, .backoff:
       return (value.objectValue?.members ?? []).map { key, part in
         "\(key)=\(part.integerValue.map { "\($0)" } ?? part.strings?.joined(separator: ",") ?? part.cell)"

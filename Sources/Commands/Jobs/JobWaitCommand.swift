@@ -79,7 +79,7 @@ struct JobWaitCommand: AsyncParsableCommand {
     var watch = ContextWatch(ids, context: context, on: node)
     try await shortfall.check {
       while let ends = try await watch.next() {
-        for end in ends { print(ids[end.index], end.status) }
+        for end in ends where !end.isUnused { print(ids[end.index], end.status) }
       }
       let lacksNodes = !found.missing.isEmpty && !arrays.allowPartial
       if watch.failedCount > 0 || lacksNodes { throw ExitCode(ExitStatus.failed.rawValue) }

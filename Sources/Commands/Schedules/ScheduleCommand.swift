@@ -15,7 +15,8 @@ struct ScheduleCommand: ParsableCommand {
       """,
     subcommands: [
       ScheduleCreate.self, ScheduleUpdate.self, ScheduleList.self, ScheduleShow.self, ScheduleLogs.self,
-      SchedulePause.self, ScheduleResume.self, ScheduleTrigger.self, ScheduleDelete.self, ScheduleImportCrontab.self,
+      SchedulePause.self, ScheduleResume.self, ScheduleTrigger.self, ScheduleBackfill.self, ScheduleDelete.self,
+      ScheduleImportCrontab.self,
     ])
 
   /// Prints a schedule's problem and warnings on stderr.

@@ -33,6 +33,10 @@ struct ScheduleShow: AsyncParsableCommand {
     if let problem = schedule["problem"]?.stringValue { rows.append(["problem", problem]) }
     rows += (schedule["warnings"]?.elements ?? []).map { ["warning", $0.cell] }
     rows += Self.timing(of: schedule) + work
+    if let backfill = schedule["backfill"], !backfill.isNull {
+      rows.append(["backfill", ScheduleBackfill.summary(of: backfill)])
+      if let reason = backfill["waiting"]?.stringValue { rows.append(["backfill waits", reason]) }
+    }
     if let owner = schedule["owner"]?.stringValue { rows.append(["applied from", owner]) }
     if schedule["source"] == "config" { rows.append(["source", "the node's configuration"]) }
     if let durations = schedule["durations"] {

@@ -34,6 +34,7 @@ extension WordTable {
       at : `job submit --run-at TIME COMMAND` runs a job later
       crontab : `schedule import-crontab FILE` converts a crontab, and `schedule list` shows the schedules
       beat timer timers : `schedule create NAME --cron EXPR COMMAND` runs a job regularly; every node is a scheduler
+      backfill : `schedule backfill NAME --from DATE --to DATE` runs a schedule's past firings
       trigger dispatch : use `schedule trigger NAME` or `run --template NAME`
       edit update set patch : use `service update NAME`, `schedule update NAME`, `runner set NAME` or `apply -f FILE`
       rm remove delete del destroy : use `job delete ID`, `service delete NAME` or `schedule delete NAME`; \
@@ -60,11 +61,13 @@ extension WordTable {
       top stats : use `cluster top` for the nodes, or `job overview` for the jobs
       history : use `ps`, `events` or `schedule show NAME`
       cp download : `run --input PATH COMMAND` sends files, and `job artifacts ID` fetches them
-      queue queues group parallel : a runner has a queue: `runner status`, `runner create NAME`, \
+      queue queues group : a runner has a queue: `runner status`, `runner create NAME`, \
       `runner set NAME --concurrency N`, `runner pause NAME`
       task tasks container alloc : these are jobs: `run COMMAND`, `ps`, `job show ID`; Python tasks need a worker, \
       see docs/guides/python-workers.md
       python celery : `run --executor python CODE` runs a script; for tasks, see docs/guides/python-tasks.md
+      parallel : `run --each-line FILE COMMAND` runs a command for each line, and `runner set NAME --concurrency N` \
+      says how many at a time
       pipeline pipelines workflow dag : `run --pipeline FILE` runs a pipeline, and `run --template NAME` a stored one
       array : `run --array 1-10 COMMAND` runs an array
       validate check lint : use `apply --check -f FILE` for definitions, or `config check FILE` for a configuration
@@ -180,6 +183,7 @@ extension WordTable {
       """,
       "template": """
       create update apply : templates are defined in a file: `apply -f FILE`
+      history : `template runs NAME` lists a template's runs
       run start trigger submit : `run --template NAME --param NAME=VALUE` runs a template
       export : `export` prints the definitions
       """,

@@ -8,7 +8,9 @@ extension WordTable {
       --name --job-name -J --label : `--id NAME` names a job; the same id never creates a second job
       --rm : omit it: a job's directory is always removed, and its record stays until `job delete ID`
       --restart : `--retries N` repeats a failed job; `service create NAME COMMAND` keeps a program running
-      --replicas --count --parallelism --completions -a : `--array 1-N` makes several jobs
+      --replicas --count --parallelism --completions -a --parallel --each --foreach --for-each --matrix : `--array 1-N` \
+      or `--each-line FILE` makes several jobs
+      --date --logical-date --execution-date : use `--template NAME --scheduled-at DATE`
       --delay --at --in --eta --countdown --begin --start-at : use `--run-at +5m` or `--run-at '2027-01-05 09:00'`
       --expires --deadline : `--start-before TIME` limits the wait, and `--timeout DURATION` the run
       --depends-on --depends --dependency --needs --requires : use `--after ID`
@@ -33,6 +35,7 @@ extension WordTable {
       --name --grep --id : use `--search TEXT`
       -u --user : use `--caller cli:USER`
       --schedule : `schedule show NAME` lists a schedule's runs
+      --param : `template runs NAME --param NAME=VALUE` finds a template's runs
       --no-trunc = --wide
       ARGUMENT : select with `--status STATE` or `--search TEXT`; `job show ID` shows one job
       """,
@@ -82,6 +85,11 @@ extension WordTable {
       """,
       "service delete, schedule delete, template delete, secret delete, webhook delete, key revoke": """
       -y --yes -f --force : omit it: the command does not ask
+      """,
+      "schedule backfill": """
+      --start --start-date -s --since = --from
+      --end --end-date -e --until = --to
+      --concurrency --max-active-runs -j -P : use `--parallel N`
       """,
       "schedule logs": """
       --since --until : use `--tail N`

@@ -109,6 +109,7 @@ export const access = {
   "schedule.resume": {scopes: ["user"]},
   "schedule.delete": {scopes: ["user"]},
   "schedule.trigger": {scopes: ["user"]},
+  "schedule.backfill": {scopes: ["user"]},
   "worker.list": {scopes: ["user", "read"], open: true},
   "work.fetch": {scopes: ["worker", "user"]},
   "work.renew": {scopes: ["worker", "user"]},

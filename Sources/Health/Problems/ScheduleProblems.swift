@@ -5,7 +5,9 @@ struct ScheduleProblems: NodeComponent, ProblemDetector {
   let core: NodeCore
   let schedules: ScheduleDirectory
 
-  func problems(in check: ProblemCheck) -> [Problem] { failingSchedules + runProblems + schedules.problemsOfRuns }
+  func problems(in check: ProblemCheck) -> [Problem] {
+    failingSchedules + runProblems + schedules.problemsOfRuns + schedules.problemsOfBackfills
+  }
 
   var failingSchedules: [Problem] {
     schedules.problems.map { name, cause in
@@ -49,6 +51,23 @@ extension ScheduleDirectory {
       ]
     }
     return failing + late.compactMap(\.self)
+  }
+
+  /// A failure counts until its run is retried, or the backfill is repeated or cancelled.
+  fileprivate var problemsOfBackfills: [Problem] {
+    backfills.compactMap { name, status in
+      let (progress, cancel) = (status.progress, "`schedule backfill \(name) --cancel`")
+      if status.backfill.isCancelled { return nil }
+      if progress.isStuck, let obstacle = progress.obstacle {
+        return problem(
+          .backfillFailing, of: name, "it cannot continue: \(obstacle)", "correct that, or end it with \(cancel)")
+      }
+      guard progress.failed > 0 else { return nil }
+      let first = progress.failures.first.map { ", first \(Schedule.id(of: name, at: $0))" } ?? ""
+      return problem(
+        .backfillFailing, of: name, "\(progress.failed) of its \(status.backfill.total) runs failed\(first)",
+        "see why with `job show`; then repeat the backfill, or accept the gaps with \(cancel)")
+    }
   }
 
   private func problem(_ kind: Problem.Kind, of name: ScheduleName, _ cause: String, _ remedy: String) -> Problem? {

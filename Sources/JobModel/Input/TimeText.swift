@@ -55,6 +55,15 @@ package struct TimeText: Hashable, Sendable {
     return range.contains(milliseconds) ? Timestamp(milliseconds: milliseconds) : nil
   }
 
+  /// Returns the seconds east of UTC that a time states, if it does.
+  package static func offset(in text: String) -> Int64? { WrittenTime(text)?.offset }
+
+  /// Parses a date without a time, and returns its days since 1970-01-01.
+  package static func day(_ text: String) -> Int64? {
+    guard text.utf8.count <= 10, let written = WrittenTime(text), written.offset == nil else { return nil }
+    return written.milliseconds / 86_400_000
+  }
+
   /// Returns the offset of this process's time zone (`TZ`, or else /etc/localtime).
   package static func systemOffset(at seconds: Int64) -> Int64 {
     var (instant, parts) = (time_t(seconds), tm())

@@ -39,10 +39,10 @@ package final class EndDetails: Sendable {
     (self.cause, self.usage, self.reason, nextTimeout) = (cause, usage, reason, nil)
   }
 
-  /// The details of a start, whose reason names the release.
-  package init(startReason: String) {
+  /// The details of a step without a cause, such as the release of a start.
+  package init(reason: String) {
     isOfAttempt = false
-    (cause, usage, reason, nextTimeout) = (nil, nil, startReason, nil)
+    (cause, usage, self.reason, nextTimeout) = (nil, nil, reason, nil)
   }
 
   /// The details of a retry that raises a job's timeout; `nil` unless it exceeds the job's own.

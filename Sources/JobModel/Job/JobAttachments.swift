@@ -99,13 +99,14 @@ extension JobOptions {
     if let attachments { self.attachments = attachments }
   }
 
-  /// The options without what describes the call: its trace, the size of its array, the runners of its key, the
+  /// The options without what describes the call: its trace, its array's size and item, the runners of its key, the
   /// times of its files, its release, and the defaults.
   var identifying: JobOptions {
     var options = self
     (options.trace, options.arraySize) = (nil, nil)
     (options.submittedTimeout, options.release) = (.none, .none)
     options.forgetDefaults()
+    if rareBranch != .none { (options.branch.item, options.branch.readableRunners) = (nil, nil) }
     if var given = rareAttachments.value {
       given.inputRunners = nil
       (given.stdin, given.inputs) = (given.stdin.map(FileSet.contentID), given.inputs.map(FileSet.contentID))
@@ -121,10 +122,11 @@ extension Job {
   /// `JobAttachments.columns`; `nil` for a job without attachments.
   package var attachmentColumns: [String?]? { options?.rareAttachments.value?.columns }
 
-  /// Returns the job with its `inputFrom` confined to the jobs of these runners; `nil` allows all.
+  /// Returns the job with its `inputFrom` and `branch` confined to the jobs of these runners; `nil` allows all.
   package func reading(from runners: Set<RunnerName>?) -> Job {
-    guard let runners, var options, !options.attachments.inputFrom.isEmpty else { return self }
-    options.attachments.inputRunners = runners.sorted()
+    guard let runners, var options, branch != nil || !options.attachments.inputFrom.isEmpty else { return self }
+    if !options.attachments.inputFrom.isEmpty { options.attachments.inputRunners = runners.sorted() }
+    if branch != nil { options.branch.readableRunners = runners.sorted() }
     return with(options: options)
   }
 }

@@ -49,6 +49,7 @@ public struct JobOptions: Hashable, Sendable {
   /// Stored in columns of their own, and so not part of `text`.
   var rareAttachments = Rare<JobAttachments>.none
   var rareMark = Rare<RunMark>.none
+  var rareBranch = Rare<Branch>.none
   /// The timeout with which the job was submitted, if a retry has changed it.
   package var submittedTimeout = Rare<Double>.none
   /// Set only in the job that an attempt executes; see `Release.applied`.
@@ -196,6 +197,7 @@ extension JobOptions {
     if let rate = limit?.rate { words.append("limit_rate=\(rate.text)") }
     if let shape { words += shape.words }
     if let directory { words.append("directory=\(Self.encoded(directory))") }
+    if let branch = rareBranch.value { words += branch.words }
     if let trace { words.append("trace=\(trace.text)") }
     if let runMark { words.append("template=\(runMark.text)") }
     if let runMark, runMark.generation != 0 { words.append("generation=\(runMark.generation)") }
@@ -262,6 +264,7 @@ extension JobOptions {
       case "resources": resources = ResourceAmounts(stored: Self.decoded(value.utf8))
       case "require": required = Self.decoded(value.utf8).fields(separatedBy: ",").compactMap { NodeTerm($0) }
       case "directory": directory = Self.decoded(value.utf8)
+      case "if_job", "skip_with", "item_from", "readable", "item": branch.read(name, value)
       case "trace": trace = TraceContext(value)
       case "template": runMark = RunMark(text: value)
       case "generation": runMark?.generation = Int64(value) ?? 0
@@ -373,6 +376,8 @@ public struct JobTiming: Hashable, Sendable {
   package let runsLast: Bool
   /// `Job.release`.
   package let release: Rare<String>
+  /// `Job.branch`, while the job is blocked.
+  package let branch: Rare<Branch>
 
   /// Extracts a job's scheduling constraints; `nil` if only its position matters.
   /// - Parameter unmet: `JobRecord.unmetDependencies`.
@@ -396,6 +401,7 @@ public struct JobTiming: Hashable, Sendable {
     onFailure = options?.onFailure ?? .fail
     limit = options?.limit
     isBlocked = !after.isEmpty
+    branch = isBlocked ? options?.rareBranch ?? .none : .none
     if priority == 0 && notBefore == nil && startBefore == nil && !isBlocked && limit == nil, features.isEmpty,
       shape == nil, release == .none
     {

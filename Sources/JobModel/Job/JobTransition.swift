@@ -21,8 +21,8 @@ public indirect enum JobTransition: Hashable, Sendable {
   case retryAfterBackoff(String, notBefore: Timestamp, at: Timestamp)
   /// Still `queued`, with its delay cancelled.
   case endDelay(at: Timestamp)
-  /// Still `queued`, and waiting only for these of its dependencies.
-  case narrowDependencies(to: [JobID], at: Timestamp)
+  /// Still `queued`, and waiting only for these of its dependencies. A member of a computed array gets its item.
+  case narrowDependencies(to: [JobID], item: ListItem? = nil, at: Timestamp)
   /// A final state `→ queued`, at the end of the queue as by `enqueue`: a client requested another attempt. The job
   /// waits for all its dependencies again, since they may have been retried too.
   case retry(at: Timestamp, generation: UInt64 = 0)
@@ -71,7 +71,8 @@ public indirect enum JobTransition: Hashable, Sendable {
     case .endDelay(let at) where record.status == .queued:
       next.notBefore = nil
       next.updatedAt = at
-    case .narrowDependencies(let unmet, let at) where record.status == .queued:
+    case .narrowDependencies(let unmet, let item, let at) where record.status == .queued:
+      if let item { next.job = record.job.with(item: item) }
       next.unmetDependencies = .some(unmet)
       next.updatedAt = at
     case .retry(let at, _) where record.status.isFinal:

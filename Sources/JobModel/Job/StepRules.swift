@@ -12,6 +12,10 @@ package struct StepRules: Hashable, Sendable {
   package var errexit = false
   /// A default: the processes that outlive the main one get time to end, and fail the job if they do not.
   package var grace = false
+  /// It completes with the result `true` or `false`, by its exit status.
+  package var isCondition = false
+  /// Its output has the items of an array.
+  package var isList = false
 
   package init() {}
 
@@ -29,6 +33,8 @@ extension StepRules {
     add("allow_failure", if: allowsFailure)
     add("errexit", if: errexit)
     add("grace", if: grace)
+    add("condition", if: isCondition)
+    add("list", if: isList)
     return text
   }
 
@@ -41,6 +47,8 @@ extension StepRules {
       case "allow_failure": allowsFailure = true
       case "errexit": errexit = true
       case "grace": grace = true
+      case "condition": isCondition = true
+      case "list": isList = true
       default: break
       }
     }

@@ -60,6 +60,9 @@ extension AttemptReport {
     switch (end, stop) {
     case (.detached, _): return nil
     case (.finished(let outcome), _):
+      if record.job.rules.isCondition, let decision = outcome.decision(of: record.job) {
+        return AttemptVerdict(step: .finish(.completed, decision, output, at: now), cause: nil)
+      }
       guard case .error(let text) = outcome.result else {
         return AttemptVerdict(
           step: .finish(.completed, outcome.result, output, at: now), cause: nil, reason: leftovers?.note)

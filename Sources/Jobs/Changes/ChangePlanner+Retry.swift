@@ -45,6 +45,7 @@ extension ChangePlanner {
       do throws(SupervisorError) {
         let record = try permitted(lookup.record.get())
         if record.status != entry.status ?? record.status { throw .store(.wrongState(entry.id, record.status)) }
+        if let error = record.refusalOfRetry { throw error }
         records.append(record)
       } catch { errors[entry.id] = error }
     }

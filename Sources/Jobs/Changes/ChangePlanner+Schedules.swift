@@ -23,7 +23,7 @@ extension ChangePlanner {
       let current = try? await schedule.run(at: time, of: templates).root
     else { return false }
     // Jitter and overlap only decide when a run starts.
-    func untimed(_ job: Job) -> Job { job.changingOptions { ($0.runAt, $0.limit) = (nil, nil) } }
+    func untimed(_ job: Job) -> Job { job.undated.changingOptions { ($0.runAt, $0.limit) = (nil, nil) } }
     return untimed(stored) != untimed(current)
   }
 }

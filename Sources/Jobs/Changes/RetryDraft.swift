@@ -58,6 +58,9 @@ struct RetryDraft: Sendable {
     selection.add(outdated.filter(mayRetry))
     let errors = Self.refusals(of: selection.records, beside: others, scope)
     for record in selection.records { if let error = errors[record.job.id] { selection.refuse(record.job.id, error) } }
+    for record in selection.records where !(isFiltered && record.run.map(chosen.contains) == true) {
+      if let error = record.refusalOfRetry { selection.refuse(record.job.id, error) }
+    }
     for record in selection.records where !record.status.isFinal && record.job.steps == nil {
       selection.refuse(record.job.id, .store(.wrongState(record.job.id, record.status)))
     }

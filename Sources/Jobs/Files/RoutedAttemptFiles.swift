@@ -82,6 +82,8 @@ package final class RoutedAttemptFiles: AttemptFiles {
   private func results(_ name: ExactText, of own: JobFileState) async throws -> Source {
     async let early = endOfSharedOutput(name, of: own)
     let (id, source) = try await source(name, of: own)
+    // A skipped source provides no directory.
+    if source.status == .completed, source.attempt == 0, source.returnedBytes == nil { return Source(groups: []) }
     if isStoreShared { listed.withLock { $0[name] = (id, source) } }
     let output: OutputPart.Stream
     if let part = await early, part.isFinal, part.attempt == source.attempt {

@@ -8,6 +8,8 @@ package struct JobListPage: Sendable {
   package let nodes: [NodeName]
   let positions: Positions
   let isLast: Bool
+  /// Whether it may leave out unused members of arrays.
+  package internal(set) var omitsUnused = false
 
   enum Positions: Sendable {
     /// The cursor after each job and at the end of the page, when one store has all jobs.
@@ -40,6 +42,6 @@ package struct JobListPage: Sendable {
       }
     return JobListPage(
       jobs: kept.map { jobs[$0] }, unreachable: unreachable, nodes: nodes, positions: remaining,
-      isLast: isLast && cut == nil)
+      isLast: isLast && cut == nil, omitsUnused: omitsUnused)
   }
 }

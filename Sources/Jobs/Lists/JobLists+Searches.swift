@@ -68,9 +68,9 @@ extension JobLists {
   }
 
   /// Returns the only or closing jobs of a template's latest runs, newest first, without payloads and output.
-  package func latestRuns(of name: TemplateName, limit: Int, runners: Set<RunnerName>?) async throws(SupervisorError)
-    -> (runs: [JobRecord], unreachable: [NodeName])
-  {
+  package func latestRuns(
+    of name: TemplateName, limit: Int, runners: Set<RunnerName>?, where isMatch: @Sendable (JobRecord) -> Bool
+  ) async throws(SupervisorError) -> (runs: [JobRecord], unreachable: [NodeName]) {
     var filter = JobQuery(limit: limit, parts: [.environment, .error])
     (filter.contextID, filter.runners) = (TemplateRun.context(of: name), runners)
     var (found, unreachable): ([JobRecord], Set<NodeName>) = ([], [])
@@ -78,7 +78,7 @@ extension JobLists {
       let page = try await query(filter)
       // Any job may name this context.
       found += page.jobs.filter {
-        $0.job.runMark?.template == ExactText(name.rawValue) && $0.job.runMark?.role != .step
+        $0.job.runMark?.template == ExactText(name.rawValue) && $0.job.runMark?.role != .step && isMatch($0)
       }
       unreachable.formUnion(page.unreachable)
       (filter.cursor, filter.limit) = (page.next, 1000)

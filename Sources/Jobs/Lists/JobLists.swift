@@ -54,6 +54,20 @@ package actor JobLists: NodeActor {
       unreachable: unreachable.sorted())
   }
 
+  /// Like `query`, without the unused members of arrays. A page is empty only if it is the last.
+  package func queryUsed(_ query: JobQuery, of nodes: [NodeName]? = nil) async throws(SupervisorError) -> JobListPage {
+    var page = try await self.query(query, of: nodes)
+    guard page.jobs.contains(where: \.isUnused) else { return page }
+    var wide = query
+    wide.limit = query.limit + Branch.ItemSource.maximumItems
+    repeat {
+      page = try await self.query(wide, of: nodes).keeping(query.limit) { !$0.isUnused }
+      wide.cursor = page.next
+    } while page.jobs.isEmpty && wide.cursor != nil
+    page.omitsUnused = true
+    return page
+  }
+
   /// Adjusts a cursor for jobs of its last millisecond that have changed stores since it was issued.
   private func accountingForMoves(_ start: JobListCursor, _ query: JobQuery, at members: [NodeName]) async
     -> JobListCursor

@@ -1,7 +1,7 @@
 import ExactText
 
-/// The filters of `jobs.query` that no store applies, such as a literal in the ids, payloads and errors of jobs, the
-/// node that executed them, or when they ended. It filters one ordinary page, which bounds its work.
+/// The filters of `jobs.query` that no store applies, such as a literal in the ids, payloads, errors and
+/// parameters of jobs, the node that executed them, or when they ended. It filters one ordinary page, which bounds its work.
 package struct JobSearch: Sendable {
   private let needle: [UInt8]
   /// For each prefix of the needle, the length of the longest shorter prefix with which it ends.
@@ -31,12 +31,14 @@ package struct JobSearch: Sendable {
   }
 
   /// Returns the next matches. The page may be empty although more follow.
-  package func page(_ query: JobQuery, from lists: JobLists) async throws(SupervisorError) -> JobListPage {
+  package func page(_ query: JobQuery, from lists: JobLists, withUnused: Bool = true) async throws(SupervisorError)
+    -> JobListPage
+  {
     var wide = query
     // No index serves `minimumAttempts`, so the store could read any number of jobs to apply it.
     (wide.limit, wide.minimumAttempts) = (Self.pageJobs, nil)
-    if !needle.isEmpty { wide.parts.formUnion([.payload, .error]) }
-    let page = try await lists.query(wide)
+    if !needle.isEmpty { wide.parts.formUnion([.payload, .error, .environment]) }
+    let page = try await withUnused ? lists.query(wide) : lists.queryUsed(wide)
     let attempts = query.minimumAttempts ?? 0
     guard let site else { return filter(page, limit: query.limit) { $0.attempt >= attempts && matches($0) } }
     let started = page.jobs.filter { $0.attempt >= max(attempts, 1) && matches($0) }
@@ -62,7 +64,8 @@ package struct JobSearch: Sendable {
     }
     if needle.isEmpty { return true }
     if case .error(let text)? = record.result, occurs(in: text) { return true }
-    return occurs(in: record.job.id.rawValue) || occurs(in: record.job.payload)
+    if occurs(in: record.job.id.rawValue) || occurs(in: record.job.payload) { return true }
+    return record.job.parameters.contains { occurs(in: "\($0.key)=\($0.value)") }
   }
 
   private func occurs(in text: String) -> Bool {

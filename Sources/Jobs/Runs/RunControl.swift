@@ -41,7 +41,8 @@ package struct RunControl: Sendable {
   /// - Parameters:
   ///   - starts: whether a run with steps starts without waiting for its turn in a schedule.
   ///   - scope: replaces an earlier run with this id in that scope. Its remaining steps are kept, and must be unchanged.
-  package func submit(run: TemplateRun, starts: Bool = true, resuming scope: JobScope? = nil)
+  ///   - takesTurn: if not, it may overlap with the other runs of its schedule.
+  package func submit(run: TemplateRun, starts: Bool = true, resuming scope: JobScope? = nil, takesTurn: Bool = true)
     async throws(SupervisorError)
   {
     try router.core.lifecycle.requireOpen()
@@ -55,7 +56,7 @@ package struct RunControl: Sendable {
         if let scope { try await submission.reopen(of: scope) }
         // A schedule starts only the runs that need not wait, so any other is a client's.
         let isSerial = Self.schedule(of: run.root).flatMap { schedules[$0]?.schedule.takesTurns } == true
-        if scope != nil || starts && isSerial { try await awaitTurn(for: run.root) }
+        if scope != nil || starts && isSerial && takesTurn { try await awaitTurn(for: run.root) }
         try await submission.write(starts: starts)
       } catch { return error }
       return nil

@@ -41,7 +41,7 @@ extension JobRecord {
 
   /// Whether it is a completed `always` job, and one of its dependencies has been retried since it started.
   func isOutdatedCleanUp(among jobs: [JobID: JobRecord]) -> Bool {
-    guard job.rules.always, status == .completed, let startedAt else { return false }
+    guard job.rules.always, status == .completed, let startedAt = startedAt ?? completedAt else { return false }
     return dependencies.lazy.compactMap { jobs[$0] }.contains { dependency in
       !dependency.status.isFinal || dependency.startedAt.map { startedAt < $0 } == true
     }

@@ -17,14 +17,7 @@ package struct RunOutcomes: Sendable {
   /// No further lookup begins after this time, since the job holds a slot meanwhile.
   private static let patience = Duration.seconds(5)
 
-  /// Runs until the stream ends or the task is cancelled.
-  package func answer(_ requests: AsyncStream<RunOutcomeRequests.Request>) async {
-    for await request in requests {
-      Task(executorPreference: loop) { request.variables.resolve(await variables(for: request.job)) }
-    }
-  }
-
-  private func variables(for job: Job) async -> [VariableName: String] {
+  package func variables(for job: Job) async -> [VariableName: String] {
     let ids = job.options?.after ?? []
     let deadline = ContinuousClock.now + Self.patience
     let ends: [End] = await ids.concurrentMap(atOnce: 64, on: loop) { id -> End in

@@ -8,6 +8,7 @@ extension Problem {
     package init(rawValue: String) { self.rawValue = rawValue }
 
     package static let addressShared = Kind(rawValue: "address_shared")
+    package static let backfillFailing = Kind(rawValue: "backfill_failing")
     package static let certificateExpiring = Kind(rawValue: "certificate_expiring")
     package static let codeFailing = Kind(rawValue: "code_failing")
     package static let commitsLost = Kind(rawValue: "commits_lost")
@@ -81,6 +82,7 @@ extension Problem.Kind {
 
   private static let rows: [Self: Row] = [
     .addressShared: Row("{subject} shares its address with another node", isCritical: true, see: { .node($0) }),
+    .backfillFailing: Row("The backfill of {subject} is incomplete", see: { .schedule($0) }),
     .certificateExpiring: Row("A certificate of {subject} needs renewal"),
     .codeFailing: Row("The code of {subject} cannot be prepared on {nodes}", see: { .runner($0) }),
     .commitsLost: Row("The database has lost commits", isCritical: true),

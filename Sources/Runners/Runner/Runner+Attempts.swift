@@ -17,6 +17,7 @@ extension Runner {
   /// Holds a job that has left the backlog, so that a stop request finds it.
   func take(_ ticket: Backlog.Ticket, _ attempt: HeldAttempt? = nil) {
     running[ticket.id] = attempt ?? HeldAttempt(ticket)
+    logger.debug("job dequeued", metadata: ["job": "\(ticket.id)"])
     updateStopState()
     held.assumeIsolated { $0.add(ticket.id, of: ticket.runner, self) }
   }
@@ -57,8 +58,9 @@ extension Runner {
     for case let record? in records { running[record.job.id]?.phase = .running(record) }
     // A transfer of this runner's backlog may be waiting for these starts to be stored.
     observer?()
-    for case (let index, let record?) in records.enumerated() where record.job.rules.always {
-      records[index] = await dependencies.runOutcomes.informing(record)
+    for case (let index, let record?) in records.enumerated() where record.job.rules.always || record.job.usesBranches {
+      let variables = record.job.rules.always ? await dependencies.outcomeVariables(for: record.job) : [:]
+      records[index]?.fields.job = record.job.prepared(adding: variables)
     }
     return records
   }

@@ -18,7 +18,7 @@ extension Runner {
       guard let release = deployment.release(kept: ticket.executor == .task ? nil : ticket.release), !release.isEmpty
       else { continue }
       let owner = planned[index].lease == nil ? nil : execution.settings.node
-      planned[index].details = EndDetails(startReason: MessageText.start(release: release.id, leasedFrom: owner))
+      planned[index].details = EndDetails(reason: MessageText.start(release: release.id, leasedFrom: owner))
     }
     var starts: [Start?] = []
     for (index, record) in await recordStarts(planned).enumerated() {

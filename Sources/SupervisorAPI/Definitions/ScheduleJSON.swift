@@ -55,6 +55,7 @@ extension SupervisorAPI {
           "job_id": .string(Schedule.id(of: schedule.name, at: $0.jobTime).rawValue),
         ]
       } ?? .null
+    object["backfill"] = registry.schedules.notes(of: schedule.name).backfill?.json(of: schedule.name) ?? JSON.null
     // Older clients expect a job in every schedule.
     object["job"] = schedule.jobJSON
     for (key, value) in schedule.workMembers.members { object[key] = value }

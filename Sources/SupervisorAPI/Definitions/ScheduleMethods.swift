@@ -32,6 +32,7 @@ extension SupervisorAPI {
         schedule.jitterSeconds = 0
         return .string(try await trigger(schedule, grant).rawValue)
       },
+      "schedule.backfill": backfillMethod,
       "schedule.get": Method(parameters: ["name", "runs"], byName: ["secret"]) {
         (params, call) async throws(JSONRPCError) in
         let grant = try authenticator.admit(params, call)
@@ -103,7 +104,7 @@ extension SupervisorAPI {
   }
 
   /// Checks the key and returns the schedule's name. Rejects parameters not in `fields`, except `secret` and `name`.
-  private func authorizeChange(
+  func authorizeChange(
     _ params: Params, _ call: APICall, fields: [String] = []
   ) throws(JSONRPCError) -> (Grant, ScheduleName) {
     let grant = try authenticator.admit(params, call)
@@ -114,7 +115,7 @@ extension SupervisorAPI {
   }
 
   /// Looks up a schedule. One that the key may not see is reported as not found.
-  private func schedule(_ name: ScheduleName, _ grant: Grant) throws(JSONRPCError) -> ScheduleDirectory.Entry {
+  func schedule(_ name: ScheduleName, _ grant: Grant) throws(JSONRPCError) -> ScheduleDirectory.Entry {
     guard let entry = registry.schedules[name], entry.schedule.runners.allSatisfy(grant.allows) else {
       throw .notFound("schedule", name.rawValue)
     }

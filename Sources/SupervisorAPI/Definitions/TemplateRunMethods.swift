@@ -51,23 +51,26 @@ extension SupervisorAPI {
 
   private func listRuns(_ params: Params, _ call: APICall) async throws(JSONRPCError) -> JSON {
     let key = try authenticator.admit(params, call)
-    try params.refuseOthers(than: ["secret", "name", "limit"])
+    try params.refuseOthers(than: ["secret", "name", "limit", "params"])
     let name: TemplateName = try params.name("name")
     let grant = try key.using(name)
     let declared = Set(try writers.templates.template(name, grant).parameters.map(\.name))
-    let limit = Int(try params.int("limit", in: 1...100, default: 20))
+    let limit = Int(try params.int("limit", in: 1...1000, default: 20))
+    let (wanted, scope) = (try params.parameterFilter(among: declared), grant.jobs)
     let found = try await mapErrors { () async throws(SupervisorError) in
-      try await registry.lists.latestRuns(of: name, limit: limit, runners: grant.runners)
+      try await registry.lists.latestRuns(of: name, limit: limit, runners: grant.runners) { record in
+        scope.includes(record.job) && wanted.allSatisfy { record.job.environment[$0.key]?.isExactly($0.value) == true }
+      }
     }
-    let scope = grant.jobs
-    let runs = found.runs.filter { scope.includes($0.job) }.map { record -> JSON in
+    let runs = found.runs.map { record -> JSON in
       let (job, isClosing) = (record.job, record.job.steps != nil)
       var run: JSONObject = [
         "id": .string(job.id.rawValue), "status": .string((isClosing ? record.status.ofRun : record.status).rawValue),
-        "params": JSON.environment(job.environment.filter { isClosing || declared.contains($0.key.rawValue) }),
+        "params": JSON.environment(job.parameters.filter { isClosing || declared.contains($0.key.rawValue) }),
         "caller_id": .string(job.callerID), "created_at": .time(record.createdAt),
         "completed_at": .time(record.completedAt),
       ]
+      run["scheduled_at"] = job.environment[ScheduledTime.variable].map(JSON.string)
       if case .error(let text)? = record.result { run["error"] = .string(text.shortened(toBytes: 1000)) }
       return .object(run)
     }
@@ -76,6 +79,22 @@ extension SupervisorAPI {
 }
 
 extension Params {
+  /// Parses the values that runs must have. Other variables of a job are not for the caller to guess.
+  fileprivate func parameterFilter(among declared: Set<String>) throws(JSONRPCError) -> [VariableName: String] {
+    guard optional("params") != nil else { return [:] }
+    let given = try params("params")
+    var wanted: [VariableName: String] = [:]
+    for key in given.object.keys {
+      guard declared.contains(key) else {
+        let known = declared.isEmpty ? "none" : declared.sorted().joined(separator: ", ")
+        throw .invalidField(
+          given.field(key.shortened(toBytes: 128)), "is not a parameter of the template, which has \(known)")
+      }
+      wanted[VariableName(trusted: key)] = try given.string(key)
+    }
+    return wanted
+  }
+
   fileprivate func run(of template: Template, _ grant: Grant, trace header: TraceContext?) async throws(JSONRPCError)
     -> TemplateRun
   {

@@ -21,6 +21,8 @@ extension SupervisorAPI {
           try await mapErrors { () async throws(SupervisorError) in try await registry.jobs.isTruncated(details) })
         job["masked"] = details.history.masked(inAttempt: details.record.attempt)?.json
         if details.record.isNotRun { job["not_run"] = true }
+        for field in ListedField.skipMarks { job[field.rawValue] = JSON.job(details.record, field) }
+        if !details.record.isSkipped { job["item"] = details.record.job.branch?.item.map { .string($0.rawValue) } }
         let step = await FailedStep.behind(details.record) { try? await registry.jobs.details($0, of: grant.jobs) }
         if let step { job["failed_step"] = step.json }
         if await registry.jobs.isNotice(details.record.result, of: details.record.job.id) {

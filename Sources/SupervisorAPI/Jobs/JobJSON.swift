@@ -33,6 +33,8 @@ extension JSON {
     case .result: record.result.map(result)
     case .command: .string(ShortCommand.text(of: job.payload))
     case .notRun: record.isNotRun ? JSON.bool(true) : Optional.none
+    case .skipped: record.isSkipped ? JSON.bool(true) : Optional.none
+    case .unused: record.isUnused ? JSON.bool(true) : Optional.none
     case .arraySize: job.options?.arraySize.map { JSON.int(Int64($0)) }
     case .run:
       job.runMark.map { mark -> JSON in

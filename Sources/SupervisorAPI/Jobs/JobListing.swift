@@ -33,7 +33,7 @@ actor JobListing {
     guard !isComplete else { return nil }
     let (pageQuery, nodes) = (query, self.nodes)
     let page = try await mapErrors { () async throws(SupervisorError) in
-      try await registry.lists.query(pageQuery, of: nodes)
+      try await registry.lists.queryUsed(pageQuery, of: nodes)
     }
     if nodes == nil {
       call.add(unreachable: page.unreachable)

@@ -117,7 +117,7 @@ extension SupervisorAPI {
       try await mistakes.refuse(job, at: "params.job")
     }
     try await checkUploads(of: job)
-    return job.hasDefaults ? try await adoptingDefaults([job])[0] : job
+    return job.hasDefaults || job.usesBranches ? try await adoptingDefaults([job])[0] : job
   }
 
   private static let knownJobFields = JobField.all.map(\.name)

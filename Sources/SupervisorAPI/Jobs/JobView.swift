@@ -19,6 +19,10 @@ enum ListedField: String, CaseIterable {
   case command, after, always, run
   case notRun = "not_run"
   case arraySize = "array_size"
+  case skipped, unused
+
+  /// They qualify the status, and so come with it.
+  static let skipMarks: [ListedField] = [.skipped, .unused]
 
   /// The fields of the views. The others are written only on request.
   static let standard = allCases.filter {
@@ -112,7 +116,8 @@ extension Params {
       }
     }
     guard optional("view") == nil else { throw invalid("fields", expected: "no fields beside view") }
-    let wanted = Set(try choices("fields", \ListedField.rawValue) ?? [])
+    var wanted = Set(try choices("fields", \ListedField.rawValue) ?? [])
+    if wanted.contains(.status) { wanted.formUnion(ListedField.skipMarks) }
     // The id is always included.
     return JobView(fields: ListedField.allCases.filter { $0 == .id || wanted.contains($0) })
   }

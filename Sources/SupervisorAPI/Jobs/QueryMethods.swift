@@ -19,26 +19,35 @@ extension SupervisorAPI {
         let grant = try await authenticator.admit(params, call).listing(
           params, in: registry)
         let (query, view) = try params.jobQuery(grant, maximumBytes: maximumResponseBytes / 2)
-        let search = try params.jobSearch(grant)
+        let selection = Selection(
+          search: try params.jobSearch(grant), includesUnused: try params.bool("unused", default: false))
         if params.optional("view") == nil, params.optional("fields") == nil,
-          try await writeFullJobsIfAllFit(query, search, call, into: &bytes)
+          try await writeFullJobsIfAllFit(query, selection, call, into: &bytes)
         {
           return
         }
-        try await withPage(query, search, call) { write($0, view, into: &bytes) }
+        try await withPage(query, selection, call) { write($0, view, into: &bytes) }
       },
     ]
   }
 
+  /// The filters that no store applies.
+  private struct Selection {
+    let search: JobSearch?
+    let includesUnused: Bool
+  }
+
   /// Reads a page, and keeps its memory reserved while `body` runs.
-  private func withPage(_ query: JobQuery, _ search: JobSearch?, _ call: APICall, _ body: (JobListPage) -> Void)
+  private func withPage(_ query: JobQuery, _ selection: Selection, _ call: APICall, _ body: (JobListPage) -> Void)
     async throws(JSONRPCError)
   {
     try call.reserve(query.maximumBytes)
     defer { call.release(query.maximumBytes) }
     let page = try await mapErrors { () async throws(SupervisorError) in
-      if let search { return try await search.page(query, from: registry.lists) }
-      return try await registry.lists.query(query)
+      if let search = selection.search {
+        return try await search.page(query, from: registry.lists, withUnused: selection.includesUnused)
+      }
+      return try await selection.includesUnused ? registry.lists.query(query) : registry.lists.queryUsed(query)
     }
     let excess = try call.reserveExcess(of: page, over: query.maximumBytes)
     defer { call.release(excess) }
@@ -49,14 +58,14 @@ extension SupervisorAPI {
   /// Writes a whole page of full jobs, reading it in chunks.
   /// - Returns: `false`, with `bytes` unchanged, if the page exceeds the response limit or the free memory budget.
   private func writeFullJobsIfAllFit(
-    _ query: JobQuery, _ search: JobSearch?, _ call: APICall, into bytes: inout [UInt8]
+    _ query: JobQuery, _ selection: Selection, _ call: APICall, into bytes: inout [UInt8]
   )
     async throws(JSONRPCError) -> Bool
   {
     var rest = query
     (rest.parts, rest.maximumBytes) = (.all, max(query.maximumBytes, min(JobListing.pageBytes, maximumResponseBytes)))
     let start = bytes.count
-    var (reserved, fits) = (0, false)
+    var (reserved, fits, omitsUnused) = (0, false, false)
     var unreachable: [NodeName] = []
     defer {
       call.release(reserved)
@@ -67,13 +76,14 @@ extension SupervisorAPI {
       repeat {
         try call.reserve(bytes.count - start - reserved)
         reserved = bytes.count - start
-        try await withPage(rest, search, call) { page in
+        try await withPage(rest, selection, call) { page in
           for record in page.jobs where bytes.count < maximumResponseBytes {
             if rest.limit < query.limit { bytes.append(UInt8(ascii: ",")) }
             JobView.full.write(record, into: &bytes)
             rest.limit -= 1
           }
-          if page.jobs.isEmpty || search != nil { rest.limit = 0 }
+          if page.jobs.isEmpty || selection.search != nil { rest.limit = 0 }
+          omitsUnused = omitsUnused || page.omitsUnused
           rest.cursor = page.next
           unreachable += page.unreachable
         }
@@ -82,15 +92,17 @@ extension SupervisorAPI {
       guard error == .budgetExhausted else { throw error }
       return false
     }
-    bytes.append(contentsOf: Self.pageTail(next: rest.cursor, .full, lacking: unreachable))
+    bytes.append(contentsOf: Self.pageTail(next: rest.cursor, .full, lacking: unreachable, omitsUnused: omitsUnused))
     fits = bytes.count < maximumResponseBytes
     return fits
   }
 
   private static let pageHead = #"{"jobs":["#
 
-  private static func pageTail(next: String?, _ view: JobView, lacking nodes: [NodeName]) -> [UInt8] {
-    let mark = nodes.isEmpty ? "" : #","unreachable":\#(JSON.nodeNames(nodes).text)"#
+  private static func pageTail(next: String?, _ view: JobView, lacking nodes: [NodeName], omitsUnused: Bool) -> [UInt8]
+  {
+    var mark = nodes.isEmpty ? "" : #","unreachable":\#(JSON.nodeNames(nodes).text)"#
+    if omitsUnused { mark += #","omits_unused":true"# }
     return Array(#"],"next":\#((next.map(JSON.string) ?? .null).text),"view":"\#(view.name)"\#(mark)}"#.utf8)
   }
 
@@ -111,7 +123,8 @@ extension SupervisorAPI {
     // The closing part holds the cursor after the last job written, so its length depends on that job. Remove jobs from
     // the end until the closing part fits too.
     while true {
-      let tail = Self.pageTail(next: page.cursor(after: jobEndOffsets.count), view, lacking: page.unreachable)
+      let tail = Self.pageTail(
+        next: page.cursor(after: jobEndOffsets.count), view, lacking: page.unreachable, omitsUnused: page.omitsUnused)
       if bytes.count + tail.count <= limit || jobEndOffsets.isEmpty { return bytes.append(contentsOf: tail) }
       jobEndOffsets.removeLast()
       bytes.removeSubrange((jobEndOffsets.last ?? start)...)
@@ -127,7 +140,7 @@ extension Params {
   fileprivate func jobQuery(_ grant: Grant, maximumBytes: Int) throws(JSONRPCError) -> (JobQuery, JobView) {
     // A filter with a misspelled name would match everything.
     let searches = ["search", "ran_on", "ended_from", "collapse"]
-    try refuseOthers(than: Self.jobFilters + ["secret", "cursor", "limit", "view", "fields"] + searches)
+    try refuseOthers(than: Self.jobFilters + ["secret", "cursor", "limit", "view", "fields", "unused"] + searches)
     let view = try jobView()
     let limit = Int(try int("limit", in: 1...1000, default: 100))
     // Memory is reserved before reading. Most jobs are under 4 KiB; a page with payloads or outputs ends when it fills

@@ -166,6 +166,7 @@ PROMPT = {
     "schedule.resume",
     "schedule.delete",
     "schedule.trigger",
+    "schedule.backfill",
     "worker.list",
     "work.fetch",
     "work.renew",
