@@ -168,6 +168,14 @@ class BackendCases:
         self.database.start()
         self.assertFalse(sessions() & before)
 
+    def test_a_skipped_call_has_no_value(self):
+        self.client.register_runner("conditions")
+        self.add_runner("idle")
+        condition = self.client.submit(Job("conditions", "false", is_condition=True))
+        call = Job("idle", f'{{"task": "{self.double.module_path}", "args": [1]}}', "task", if_job=condition)
+        self.client.run(call, wait_seconds=60)
+        self.assertIsNone(self.double.get_result(call.id).return_value)
+
     def test_schedules(self):
         output, name = self.python("-m", "django", "hero_apply"), "django_site.tasks.today"
         self.assertIn(f"create schedule {name}", output)

@@ -45,6 +45,7 @@ from .task_results import TaskGroup, TaskResult
 from .tasks import App, Task
 from .types import (
     Attempt,
+    Backfill,
     ClusterStatus,
     Deployment,
     DeploymentRunner,
@@ -70,6 +71,7 @@ __all__ = [
     "App",
     "AsyncClient",
     "Attempt",
+    "Backfill",
     "BatchTooBig",
     "CannotConnect",
     "Client",

@@ -21,7 +21,7 @@ from ._exception_groups import members
 from ._execution import _exit_child
 from ._outcome import Outcome
 from ._task_names import qualified_name
-from ._task_schedules import EXPIRY_VARIABLE
+from ._task_schedules import EXPIRY_VARIABLE, scheduled_time
 from .errors import JobFailed
 from .task_context import CURRENT, Resolver, Retry, TaskContext, TaskFailure
 from .task_options import RETRY_STATUS, RETRY_VARIABLE, lacks_retry_on
@@ -171,6 +171,7 @@ class Call:
             kwargs=kwargs,
             _resolve=self._resolve,
             _max_attempts=request["max_attempts"],
+            scheduled_at=scheduled_time(request["env"]),
         )
 
     def _check_expiry(self, context: TaskContext) -> None:

@@ -6,7 +6,7 @@ import contextlib
 import re
 import sys
 from collections.abc import Mapping
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, Optional
 
 from ._sync.client import Client
@@ -14,10 +14,12 @@ from ._task_json import EXECUTOR
 from ._task_sending import patiently
 from ._task_tracing import VARIABLES
 from .errors import Conflict, NotFound, rpc_error
-from .types import SINGLE_JOB_FIELDS, Job
+from .types import SINGLE_JOB_FIELDS, Job, _read_time
 
 #: The job's variable with the seconds after which a call expires. A schedule's job cannot have `start_before`.
 EXPIRY_VARIABLE = "HERO_START_WITHIN"
+#: A node gives these to each job of a firing.
+TIME_VARIABLE, DATE_VARIABLE = "HERO_SCHEDULED_AT", "HERO_DATE"
 
 _API_NAMES = {name: f"{name}_seconds" for name in ("every", "jitter", "late_after", "warn_after")}
 #: What a node assumes for a new schedule. An update would keep the present values instead.
@@ -28,6 +30,15 @@ _DEFAULTS = {
     "late_after_seconds": 900,
     "warn_after_seconds": 0,
 }
+
+
+def scheduled_time(variables: Mapping[str, str]) -> Optional[datetime]:
+    """A job's own variable replaces the node's, and may hold anything. Only a time with an offset counts."""
+    try:
+        time = _read_time(variables.get(TIME_VARIABLE))
+    except ValueError:
+        return None
+    return time if time and time.tzinfo else None
 
 
 def _lacks_zone(timing: Mapping[str, Any]) -> bool:

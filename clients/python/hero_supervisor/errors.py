@@ -44,7 +44,7 @@ class InvalidAnswer(HeroError):
 
 
 class Unsupported(HeroError):
-    """A test mode cannot do this, because it needs a node and a worker."""
+    """A test mode cannot do this without a node and a worker, or a node is too old for a job's option."""
 
 
 class FileError(HeroError):

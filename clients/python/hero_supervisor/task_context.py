@@ -86,6 +86,8 @@ class TaskContext:
     #: An exception that a framework has logged, and the name of its logger.
     _logged: Optional[tuple[BaseException, str]] = field(default=None, repr=False)
     _max_attempts: int = field(default=1, repr=False, compare=False)
+    #: The time that its run stands for, with the offset of the schedule's zone. It is the same in every attempt.
+    scheduled_at: Optional[datetime] = None
     #: What the function has returned, for the code after a hook's `yield`.
     result: Any = field(default=None, init=False, repr=False, compare=False)
 

@@ -50,7 +50,7 @@ class TaskResult(Generic[R]):
             raise _other_names.missing(self, name, _other_names.CALL)
 
     def result(self, timeout: Optional[float] = None, *, allow_partial: bool = False) -> R:
-        """Waits for the task and returns its value.
+        """Waits for the task and returns its value, or `None` if it was skipped or its failure was allowed.
 
         :raise JobFailed: if it raised an exception, timed out or was stopped.
         :raise NotFinished: after `timeout` seconds. The task continues.
@@ -117,6 +117,8 @@ class TaskResult(Generic[R]):
         return await asyncio.to_thread(self.logs, stream, attempt=attempt)
 
     def _decode(self, text: str) -> R:
+        if not text:  # The job has completed although the function has not returned.
+            return cast(R, None)
         return cast(R, self._hints.load_result(text) if self._hints else json.loads(text))
 
 

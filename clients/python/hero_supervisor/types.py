@@ -8,7 +8,7 @@ import threading
 import uuid
 from collections.abc import Mapping, Sequence
 from dataclasses import InitVar, dataclass, field, fields
-from datetime import datetime, timezone
+from datetime import date, datetime, timezone
 from pathlib import Path
 from typing import Any, Literal, Optional, TypeVar, Union
 
@@ -151,6 +151,17 @@ class Job(_JobOptions):
     wait_for: Optional[str] = None
     #: The number of jobs in its array, whose IDs are `NAME.NUMBER`. Retention keeps them all while one is unfinished.
     array_size: Optional[int] = _option(single=True)
+    #: The script completes with the result `true` if it exits with 0, and `false` if its last command returns 1.
+    is_condition: Optional[bool] = _option(single=True, omits_empty=True)
+    #: Other jobs take their items from it, so it cannot be retried alone once it has completed.
+    is_list: Optional[bool] = _option(single=True, omits_empty=True)
+    #: The ID of a job with `is_condition`. This job waits for it, and is skipped if it is false or skipped.
+    if_job: Optional[str] = _option(single=True)
+    #: This job waits for these jobs, and is skipped if all of them are.
+    skip_with: Optional[Sequence[str]] = _option(single=True, omits_empty=True)
+    #: `{"job": ID, "index": 2, "max": 100}` waits for that job's list, and gets its second item in `HERO_ITEM`. This
+    #: job is skipped if the list is shorter, and fails if it has more than `max` items.
+    item_from: Optional[Mapping[str, Any]] = _option(single=True)
     #: Sets `max_attempts` to one more, and `retry_on` to `failed`, `timeout` and `signal` unless that is given.
     retries: InitVar[Optional[int]] = None
 
@@ -274,6 +285,18 @@ class JobDetails(Record):
     array_size: Optional[int] = None
     #: Set only by `Client.get`: the release that a step keeps, also if its runner gets another.
     release: Optional[str] = None
+    #: As in `Job`.
+    is_condition: Optional[bool] = None
+    is_list: Optional[bool] = None
+    if_job: Optional[str] = None
+    skip_with: Optional[Sequence[str]] = None
+    item_from: Optional[Mapping[str, Any]] = None
+    #: True if it has completed without a start, because of `if_job`, `skip_with` or `item_from`. Its result is empty.
+    skipped: Optional[bool] = None
+    #: True for a skipped member of a computed array, except the first. Lists and counts leave such jobs out.
+    unused: Optional[bool] = None
+    #: Set only by `Client.get`: what it has taken from `item_from`.
+    item: Optional[str] = None
 
 
 @dataclass(frozen=True)
@@ -287,6 +310,8 @@ class JobPage:
     unreachable: tuple[str, ...]
     #: The view that the node returned, such as `full` or `summary`.
     view: Optional[str] = None
+    #: Whether unused members of computed arrays may have been left out.
+    omits_unused: bool = False
 
 
 @dataclass(frozen=True)
@@ -405,6 +430,40 @@ class RunnerStatus(Record):
     unreachable: tuple[str, ...] = field(default=(), metadata={"read": tuple})
     #: Each service's `name`, `state`, and `ready` and `desired` copies. Only `runner_status` reports them.
     services: tuple[Mapping[str, Any], ...] = field(default=(), hash=False, metadata={"read": tuple})
+
+
+@dataclass(frozen=True)
+class Backfill(Record):
+    """A schedule's runs for a past period."""
+
+    #: Differs between two backfills of a schedule.
+    id: str
+    #: `running`, `cancelling` while its last runs continue, and finally `completed`, `failed` or `cancelled`.
+    state: str
+    #: The first and the last date, in the schedule's time zone.
+    from_: date = field(metadata={"read": date.fromisoformat})
+    to: date = field(metadata={"read": date.fromisoformat})
+    rerun: bool
+    parallel: int
+    #: The number of firings in the period, and how many of their runs have completed, failed, or completed before.
+    total: int
+    completed: int
+    failed: int
+    kept: int
+    requested_at: Optional[datetime] = _time()
+    #: The IDs of the runs in flight, and of the first 40 that have failed.
+    active_runs: tuple[str, ...] = field(default=(), metadata={"read": tuple})
+    failed_runs: tuple[str, ...] = field(default=(), metadata={"read": tuple})
+    #: Why it cannot continue now.
+    waiting: Optional[str] = None
+
+    @classmethod
+    def read(cls, data: Mapping[str, Any]) -> Backfill:
+        return super().read({**data, "from_": data["from"]})
+
+    @property
+    def has_ended(self) -> bool:
+        return self.state in ("completed", "failed", "cancelled")
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import time
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
-from datetime import datetime
+from datetime import date, datetime
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Optional, Union
@@ -23,6 +23,7 @@ from ..errors import (
 )
 from ..types import (
     ENDED,
+    Backfill,
     ClusterStatus,
     Deployment,
     Event,
@@ -322,14 +323,16 @@ class AsyncClient:
         search: Optional[str] = None,
         ran_on: Optional[str] = None,
         ended_from: Union[datetime, str, None] = None,
+        unused: bool = False,
         allow_partial: bool = False,
     ) -> AsyncIterator[JobDetails]:
         """Iterates over the jobs that match all filters, newest first, fetching pages on demand.
 
         :param fields: the fields to return. Defaults to all but payload, variables and result.
-        :param search: a case-sensitive literal in the id, the payload or the error.
+        :param search: a case-sensitive literal in the id, the payload, the error, or `NAME=VALUE` of a run's params.
         :param ran_on: the node or remote worker that executed the latest attempt.
         :param ended_from: the earliest `completed_at`.
+        :param unused: also returns the members of computed arrays for which their list had no item.
         """
         cursor = None
         while True:
@@ -344,6 +347,7 @@ class AsyncClient:
                 search=search,
                 ran_on=ran_on,
                 ended_from=ended_from,
+                unused=unused,
                 view="summary" if fields is None else None,
                 cursor=cursor,
                 allow_partial=allow_partial,
@@ -370,6 +374,7 @@ class AsyncClient:
         search: Optional[str] = None,
         ran_on: Optional[str] = None,
         ended_from: Union[datetime, str, None] = None,
+        unused: bool = False,
         allow_partial: bool = False,
     ) -> JobPage:
         """One page of `jobs`.
@@ -392,12 +397,14 @@ class AsyncClient:
             "search": search,
             "ran_on": ran_on,
             "ended_from": write_time(ended_from),
+            "unused": unused or None,
             "cursor": cursor,
             "limit": limit,
         }
         answer = await self._calls.answer("jobs.query", _given(filters), allow_partial=allow_partial)
-        jobs = [JobDetails.read(job) for job in answer.value["jobs"]]
-        return JobPage(jobs, answer.value["next"], answer.unreachable, answer.value.get("view"))
+        page = answer.value
+        jobs = [JobDetails.read(job) for job in page["jobs"]]
+        return JobPage(jobs, page["next"], answer.unreachable, page.get("view"), page.get("omits_unused", False))
 
     async def overview(
         self, *, runner: Optional[str] = None, sample: Optional[int] = None, allow_partial: bool = False
@@ -728,6 +735,47 @@ class AsyncClient:
         """Runs a schedule's job now, and returns its id."""
         return str(await self.call("schedule.trigger", {"name": name}))
 
+    async def start_backfill(
+        self,
+        name: str,
+        from_: Union[date, str],
+        to: Union[date, str],
+        *,
+        parallel: Optional[int] = None,
+        rerun: bool = False,
+        confirm: bool = False,
+    ) -> Backfill:
+        """Begins to run a schedule's firings of a past period, oldest first. Both dates count, in the schedule's zone.
+
+        It does not wait: call `backfill` until that `has_ended`. Until then, a repeated call returns the same backfill.
+
+        :param parallel: how many runs at a time; by default, one.
+        :param rerun: also replaces completed runs.
+        :param confirm: also runs the firings of which no record remains, although they may have completed.
+        :raise WrongState: if there are such firings, without `confirm` or `rerun`; `data["unknown"]` counts them.
+        :raise Conflict: if the schedule has an unfinished backfill with other settings.
+        """
+        params = {**_period(name, from_, to, rerun), "parallel": parallel, "confirm": confirm or None}
+        return Backfill.read((await self.call("schedule.backfill", _given(params)))["backfill"])
+
+    async def plan_backfill(
+        self, name: str, from_: Union[date, str], to: Union[date, str], *, rerun: bool = False
+    ) -> list[dict[str, Any]]:
+        """A dry run of `start_backfill`. Returns each firing's `job_id`, `scheduled_at` and `action`.
+
+        The action is `run`, `keep`, `wait`, `replace`, or `unknown` if it needs `confirm`.
+        """
+        params = {**_period(name, from_, to, rerun), "dry_run": True}
+        return list((await self.call("schedule.backfill", params))["plan"])
+
+    async def backfill(self, name: str) -> Optional[Backfill]:
+        """Returns a schedule's latest backfill, if it has one."""
+        return _backfill(await self.schedule(name))
+
+    async def cancel_backfill(self, name: str) -> Optional[Backfill]:
+        """Starts no further runs, and ends the problem about failed ones. The runs in flight continue."""
+        return _backfill(await self.call("schedule.backfill", {"name": name, "cancel": True}))
+
     async def apply_config(
         self,
         name: str,
@@ -820,17 +868,29 @@ class AsyncClient:
         priority: Optional[int] = None,
         run_at: Union[datetime, str, None] = None,
         after: Sequence[str] = (),
+        scheduled_at: Union[datetime, str, None] = None,
     ) -> str:
-        """Starts a run and returns its ID, which `result`, `stop` and `retry` take. Calls with one `id` run once."""
+        """Starts a run and returns its ID, which `result`, `stop` and `retry` take. Calls with one `id` run once.
+
+        :param scheduled_at: the time that the run stands for. Its jobs get it in `HERO_SCHEDULED_AT` and `HERO_DATE`.
+            It keeps its offset. A naive one is local time.
+        """
         fields: dict[str, Any] = {"name": name, "params": dict(params or {}), "id": id, "caller_id": caller_id}
         ids = [after] if isinstance(after, str) else list(after)
         fields.update(priority=priority, run_at=write_time(run_at), after=ids or None)
+        fields.update(scheduled_at=_with_offset(scheduled_at))
         run = await self.call("template.run", {key: value for key, value in fields.items() if value is not None})
         return str(run["id"])
 
-    async def template_runs(self, name: str, *, limit: int = 20, allow_partial: bool = False) -> list[dict[str, Any]]:
-        """Returns a template's latest runs, newest first."""
-        result = await self.call("template.runs", {"name": name, "limit": limit}, allow_partial=allow_partial)
+    async def template_runs(
+        self, name: str, *, params: Optional[Mapping[str, str]] = None, limit: int = 20, allow_partial: bool = False
+    ) -> list[dict[str, Any]]:
+        """Returns a template's latest runs, newest first. A run that stands for a time has it in `scheduled_at`.
+
+        :param params: only the runs with these values.
+        """
+        fields = _given({"name": name, "limit": limit, "params": dict(params) if params else None})
+        result = await self.call("template.runs", fields, allow_partial=allow_partial)
         return [dict(run) for run in result["runs"]]
 
     async def delete_template(self, name: str) -> None:
@@ -1142,6 +1202,19 @@ def _outcomes(outcomes: list[dict[str, Any]], allow_partial: bool) -> list[dict[
 
 def _retry_fields(timeout: Optional[float], skip_stopped: bool = False) -> dict[str, Any]:
     return _given({"timeout": timeout, "skip_stopped": skip_stopped or None})
+
+
+def _with_offset(at: Union[datetime, str, None]) -> Optional[str]:
+    """Unlike `write_time`, this keeps the date: in UTC it may be another."""
+    return (at if at.tzinfo else at.astimezone()).isoformat() if isinstance(at, datetime) else at
+
+
+def _period(name: str, first: Union[date, str], last: Union[date, str], rerun: bool) -> dict[str, Any]:
+    return _given({"name": name, "from": str(first), "to": str(last), "rerun": rerun or None})
+
+
+def _backfill(result: Mapping[str, Any]) -> Optional[Backfill]:
+    return Backfill.read(result["backfill"]) if result.get("backfill") else None
 
 
 def _given(params: Mapping[str, Any]) -> dict[str, Any]:

@@ -11,13 +11,15 @@ from pathlib import Path
 from typing import Any, Optional, Protocol, Union
 
 from .. import _files
-from ..errors import FileError
+from ..errors import FileError, Unsupported
 from ..types import FileSet, Job, LocalPath
 from .streams import Lock, offload, run_copies
 
 #: Chunks can be missing again if the runner moves during an upload.
 _UPLOAD_ROUNDS = 5
 _CONCURRENT_UPLOADS = 16
+#: The job options that the previous release lacks. It would ignore them, and run a job that should be skipped.
+_NEW_OPTIONS = frozenset(["is_condition", "is_list", "if_job", "skip_with", "item_from"])
 
 #: For each chunk of one runner, the lock that an upload holds while it sends that chunk.
 _Senders = dict[str, Lock]
@@ -132,6 +134,8 @@ class Submissions:
 
     async def encode(self, call: Caller, jobs: Iterable[Job]) -> list[dict[str, Any]]:
         encoded = list(map(_job_json, jobs))
+        if options := {name for job in encoded for name in _NEW_OPTIONS if name in job}:
+            await self._require(call, options)
         senders: dict[str, _Senders] = defaultdict(dict)
         uploads: dict[object, Transfer] = {}
         uses = []
@@ -154,6 +158,15 @@ class Submissions:
     async def upload_inputs(self, call: Caller, runner: str, paths: Union[LocalPath, Iterable[LocalPath]]) -> FileSet:
         await self._load_limits(call)
         return await self._upload(runner, "inputs", paths, {}, call)
+
+    async def _require(self, call: Caller, options: set[str]) -> None:
+        if self._lacking(options):  # The node may have been upgraded since the last call.
+            self._limits = await call("node.features", {})
+        if lacking := self._lacking(options):
+            raise Unsupported(f"the node does not support {', '.join(lacking)}; it may be older than this program")
+
+    def _lacking(self, options: set[str]) -> list[str]:
+        return sorted(options - {option["name"] for option in self._limits.get("job_options", ())})
 
     async def _load_limits(self, call: Caller) -> None:
         if not self._limits:

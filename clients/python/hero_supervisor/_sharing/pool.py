@@ -17,12 +17,12 @@ from .. import _task_json, _task_tracing
 from .._outcome import log
 from .._task_pool import Group, Pool
 from .._task_process import TaskProcess
-from .._task_schedules import EXPIRY_VARIABLE
+from .._task_schedules import DATE_VARIABLE, EXPIRY_VARIABLE, TIME_VARIABLE
 from ..task_options import HANDLER_VARIABLE, RETRY_VARIABLE, RUN_AFTER_VARIABLE
 
 #: These belong to one call. They are neither compared nor set in its process.
 _OWN_VARIABLES = {"TRACEPARENT", EXPIRY_VARIABLE, HANDLER_VARIABLE, RETRY_VARIABLE, RUN_AFTER_VARIABLE}
-_OWN_VARIABLES.update(_task_tracing.VARIABLES.values())
+_OWN_VARIABLES.update(_task_tracing.VARIABLES.values(), [TIME_VARIABLE, DATE_VARIABLE])
 #: How long a call waits for a process. Nodes allow half a second more than its timeout.
 _WAIT_SECONDS = 0.25
 #: The first and the longest delay before the worker checks whether another has taken a job that it returned.

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import builtins
-import json
 import re
 import traceback
 from datetime import datetime
@@ -74,7 +73,7 @@ def fill(result: Any, job: JobDetails, call: TaskResult[Any]) -> None:
 
 def _value(job: JobDetails, call: TaskResult[Any]) -> Any:
     if job.result and not (job.masked or {}).get("result"):
-        return json.loads(job.result["success"])
+        return call._decode(job.result["success"])
     try:
         return call.result()
     except PartialResult as error:
