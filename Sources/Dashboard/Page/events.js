@@ -3,7 +3,7 @@
 import {field} from "./dialog.js";
 import {h, showList} from "./dom.js";
 import {follow} from "./feed.js";
-import {ago, firstLine, jobLink} from "./format.js";
+import {ago, firstLine, isSkip, jobLink} from "./format.js";
 import {address} from "./route.js";
 
 const SHOWN = 200;
@@ -35,8 +35,10 @@ const clusterWords = {
 };
 
 /** One event as an item of a list. */
-export const describe = event => event.job ? describeJob(event) : h("li", {class: event.event.replace(".", " ")},
+export const describe = event => event.job ? (isSkip(event) ? describeSkip : describeJob)(event) : h("li", {class: event.event.replace(".", " ")},
   ago(event.at), ` ${clusterWords[event.event]?.(event) ?? event.event}`, event.reason && ` ${firstLine(event.reason)}`);
+
+const describeSkip = ({at, job, reason}) => h("li", {}, ago(at), " ", jobLink(job), ` ${firstLine(reason)}`);
 
 const describeJob = event => h("li", {class: event.event.replace(".", " ")},
   ago(event.at), " ", jobLink(event.job), ` ${words[event.event] ?? event.event}`,

@@ -74,7 +74,20 @@ export const state = name => h("span", {class: `state ${name}`}, name === NOT_RU
 /** Shown instead of `failed` for a job that never started, because a dependency failed or it was stopped. */
 export const NOT_RUN = "not-run";
 
-export const stateOf = job => job.not_run ? NOT_RUN : job.status;
+export const stateOf = job => job.not_run ? NOT_RUN : job.skipped ? "skipped" : job.status;
+
+/** The result of a completed condition, "true" or "false", from `job.get`. */
+export const decisionOf = job => job.is_condition && job.status === "completed" && !job.skipped ? job.result?.success : undefined;
+
+/** The state of a step, or its result if it is a condition. */
+export const stepState = (name, decision) => decision ? h("span", {class: "state decided"}, decision) : state(name);
+
+/** Whether an event is the end of a skipped job. Its reason says so, and why. */
+export const isSkip = ({event, attempt, reason}) => event === "job.completed" && !attempt && Boolean(reason);
+
+/** A run's `HERO_SCHEDULED_AT`. It keeps its offset, because the browser's zone could give another date. */
+export const scheduledTime = text => h("span", {class: "scheduled", title: text},
+  text.replace(/^(.{10})T(\d\d:\d\d)(?::00|(:\d\d))([+-]\d\d:\d\d)$/, "$1 $2$3 UTC$4").replace("UTC+00:00", "UTC"));
 
 export const executedBy = ({node, worker}) => worker ? `worker ${worker}` : node;
 

@@ -2,7 +2,7 @@
 
 import {firstFailure} from "./cause.js";
 import {h, shape} from "./dom.js";
-import {jobAddress, state, stateOf, took} from "./format.js";
+import {jobAddress, stateOf, stepState, took} from "./format.js";
 
 const [WIDTH, HEIGHT, COLUMN_GAP, ROW_GAP, LANE] = [170, 52, 36, 10, 6];
 
@@ -27,7 +27,7 @@ export function drawGraph(steps, current) {
     const box = h("a", {
       href: jobAddress(id), class: stateOf(step), "data-cause": step === failed, "aria-current": id === current && "page",
       title: after.length ? `${id}, after ${after.join(", ")}` : id,
-    }, h("strong", {class: "line"}, name), state(stateOf(step)), " ", h("small", {}, end && took(start, end)));
+    }, h("strong", {class: "line"}, name), stepState(stateOf(step), step.decision), " ", h("small", {}, end && took(start, end)));
     Object.assign(box.style, {left: `${x}px`, top: `${y - HEIGHT / 2}px`, width: `${WIDTH}px`, height: `${HEIGHT}px`});
     return box;
   }));

@@ -5,14 +5,16 @@ import {causeOf, firstFailure, showCause} from "./cause.js";
 import {retryJobs} from "./changes.js";
 import {connection} from "./connection.js";
 import {h, showList} from "./dom.js";
-import {digits, NOT_RUN, state} from "./format.js";
+import {digits, NOT_RUN, state, stateOf} from "./format.js";
 import {drawGraph, revealCurrent} from "./graph.js";
 import {keepFresh, PROMPTLY} from "./refresh.js";
 import {address} from "./route.js";
-import {loadSteps, memberName} from "./steps.js";
+import {loadSteps, memberName, MOST_STEPS} from "./steps.js";
 import {Timeline} from "./timeline.js";
 
-const STATES = ["completed", "failed", "timeout", NOT_RUN, "running", "queued", "created"];
+const STATES = ["completed", "skipped", "failed", "timeout", NOT_RUN, "running", "queued", "created"];
+/** The states of jobs that ended without a start, and the status under which the node counts and lists them. */
+const UNSTARTED = {skipped: "completed", [NOT_RUN]: "failed"};
 const MOST_COUNTED = 1000000;
 
 export const isGrouped = ({id, context_id: context, after, dependents}) =>
@@ -47,10 +49,12 @@ export function showGroup(parent, {context, current = context, changed, isExplai
   const refresh = keepFresh(async () => {
     const countJobs = () => connection.call("jobs.count", {context_id: context, limit: MOST_COUNTED});
     let totals = kind && await countJobs();
+    // A computed array shrinks once its list is known.
+    if (isTooLarge && totals && Object.values(totals.counts).reduce((sum, jobs) => sum + jobs) <= MOST_STEPS) isTooLarge = false;
     // Of an array's members, only the failed ones matter here.
     if (!isTooLarge && (kind !== "Array" || failuresOf(totals) !== knownFailures)) {
       knownFailures = totals && failuresOf(totals);
-      ({steps, isTooLarge} = await loadSteps(context));
+      ({steps, isTooLarge} = await loadSteps(context, steps));
       kind = kindOf(steps, context);
       element.hidden = cause.hidden = !kind;
       if (!kind) return steps.length && "final";
@@ -60,7 +64,7 @@ export function showGroup(parent, {context, current = context, changed, isExplai
     showList(head, [failuresOf(totals) > 0], () => kind, hasFailures => h("div", {class: "bar"},
       h("h2", {}, `${kind} `, h("a", {class: "id", href: address("jobs", {context_id: context})}, context)),
       hasFailures && actionButton("jobs.retry", "Retry failed …", retry)));
-    showList(progress, [separateNotRun(totals, steps)], () => "progress", item => progressBar(context, item));
+    showList(progress, [separateUnstarted(totals, steps)], () => "progress", item => progressBar(context, item));
 
     const failed = firstFailure(steps);
     const isNew = !graph.firstChild || failed && !graph.querySelector("[data-cause]");
@@ -78,9 +82,13 @@ export function showGroup(parent, {context, current = context, changed, isExplai
 
 const failuresOf = ({counts}) => counts.failed + counts.timeout;
 
-function separateNotRun({counts, ...rest}, steps) {
-  const notRun = Math.min(counts.failed, steps.filter(step => step.not_run).length);
-  return {...rest, counts: {...counts, failed: counts.failed - notRun, [NOT_RUN]: notRun}};
+function separateUnstarted(totals, steps) {
+  const counts = {...totals.counts};
+  for (const [name, status] of Object.entries(UNSTARTED)) {
+    counts[name] = Math.min(counts[status], steps.reduce((sum, step) => sum + (stateOf(step) === name ? step.jobs : 0), 0));
+    counts[status] -= counts[name];
+  }
+  return {...totals, counts};
 }
 
 /** Sums up the result of `jobs.count`, as a `bar` and in `words`. */
@@ -104,7 +112,7 @@ function progressBar(context, totals) {
   const {bar, words, present} = progressOf(totals);
   return h("div", {}, bar,
     h("p", {class: "tally"}, h("strong", {}, words),
-      present.map(status => h("a", {href: address("jobs", {context_id: context, status: status === NOT_RUN ? "failed" : status})},
+      present.map(status => h("a", {href: address("jobs", {context_id: context, status: UNSTARTED[status] ?? status})},
         state(status), ` ${digits(counts[status])}`)),
       unreachable && h("span", {class: "warning"}, `Omits jobs on unreachable nodes: ${unreachable.join(", ")}.`)));
 }

@@ -8,12 +8,13 @@ import {connection} from "./connection.js";
 import {cell, h, showList, table} from "./dom.js";
 import {follow} from "./feed.js";
 import {
-  ago, exactSpan, executedBy, firstLine, jobLink, plainReason, preciseSpan, releaseNote, scheduleAddress, size, state, stateOf,
-  templateLink, took,
+  ago, decisionOf, exactSpan, executedBy, firstLine, isSkip, jobLink, plainReason, preciseSpan, releaseNote, scheduleAddress,
+  scheduledTime, size, state, stateOf, templateLink, took,
 } from "./format.js";
 import {isGrouped, showGroup} from "./group.js";
 import {Output} from "./output.js";
 import {describeOption, isTimed, loadOptions, timedStart} from "./options.js";
+import {withoutDate} from "./parameters.js";
 import {keepFresh, REGULARLY} from "./refresh.js";
 import {address} from "./route.js";
 import {session} from "./session.js";
@@ -56,10 +57,10 @@ export function show(main, {name: id}, signal, report) {
     // The runner may have been removed, or be unreachable.
     if (!job.timeout && runner === undefined) runner = await connection.call("runner.get", [job.runner]).catch(() => null);
     if (signal.aborted) return;
-    execution.hidden = isClosing(job);
-    if (!isClosing(job) && job.status !== "created" && job.status !== "queued") output.follow(job.attempt);
+    execution.hidden = isClosing(job) || Boolean(job.skipped && !job.attempt);
+    if (!execution.hidden && job.status !== "created" && job.status !== "queued") output.follow(job.attempt);
     showList(status, [(isClosing(job) && RUN_STATES[job.status]) || stateOf(job)], () => "state", state);
-    summary.replaceChildren(...summarize(job));
+    summary.replaceChildren(...summarize(job), ...branchNote(job));
     const pace = ENDED.includes(job.status) ? "final" : "changing";
     const text = JSON.stringify([job, history]);
     if (text === shown) return pace;
@@ -70,12 +71,15 @@ export function show(main, {name: id}, signal, report) {
     if (context) refreshGroup ??= showGroup(group, {context, current: id, changed: refresh, isExplained: () => isExplained}, signal, report);
     // The summary already shows the start time, in the user's local time.
     const isTold = isTimed(job) && job.waiting?.endsWith(job.not_before);
-    const words = job.result?.error ?? (isTold ? "" : job.waiting ?? "");
+    const skip = job.skipped ? history.findLast(({event}) => event === "job.completed")?.reason : undefined;
+    const words = job.result?.error ?? skip ?? (isTold ? "" : job.waiting ?? "");
     reason.textContent = plainText(words);
     reason.hidden = !words || Boolean(job.failed_step) && job.cause === "dependency";
     showCause(cause, job.failed_step);
-    reason.className = ENDED.includes(job.status) ? "reason error" : "reason";
-    showList(buttons, [{status: job.status, isTimed: isTimed(job), run: job.run}], () => "actions", state =>
+    reason.className = ENDED.includes(job.status) && !job.skipped ? "reason error" : "reason";
+    // Later steps follow a completed list or condition, so the node refuses to retry it alone.
+    const isFollowed = job.status === "completed" && (job.is_list || job.is_condition) && !job.always;
+    showList(buttons, [{status: job.status, isTimed: isTimed(job), run: job.run, isFollowed}], () => "actions", state =>
       h("p", {class: "actions"}, actions(id, state, refresh)));
     showList(details, [job], () => "details", () => h("div", {}, describe(job, runner, options)));
     showList(attempts.tBodies[0], job.attempts, attempt => attempt.attempt, attemptRow);
@@ -111,7 +115,13 @@ function summarize(job) {
   return [...when, job.attempt > 1 ? ` Attempt ${job.attempt}.` : ""];
 }
 
-function actions(id, {status, isTimed, run}, refresh) {
+function branchNote(job) {
+  const decision = decisionOf(job);
+  if (decision) return [" The condition is ", h("strong", {}, decision), "."];
+  return typeof job.item === "string" ? [" Item: ", h("code", {class: "item"}, job.item)] : [];
+}
+
+function actions(id, {status, isTimed, run, isFollowed}, refresh) {
   const then = action => async () => { if (await action()) refresh(); };
   const [hasEnded, isRun, selectors] = [ENDED.includes(status), run?.role === "closing", [{ids: [id]}]];
   const again = run ? address(`templates/${run.template}`, {copy: id}) : address("new", {copy: id});
@@ -122,7 +132,7 @@ function actions(id, {status, isTimed, run}, refresh) {
     status === "created" && actionButton("job.start", "Start", then(startJob)),
     !hasEnded && actionButton("job.stop", "Stop …", then(() =>
       stopJobs(selectors, {title: `Stop ${id}?`, offersForce: isRun})), {danger: true}),
-    hasEnded && (isRun
+    hasEnded && !isFollowed && (isRun
       ? actionButton("job.retry", "Retry …", then(() => retryJobs(selectors, {title: `Retry ${id}?`})))
       : actionButton("job.retry", "Retry", then(() => retryJob(id)))),
     status === "timeout" && actionButton("job.retry", "Retry with more time …", then(() =>
@@ -141,12 +151,14 @@ function describeTimeout(job, runner) {
 }
 
 function describe(job, runner, options) {
-  const variables = Object.entries(job.env_vars ?? {});
+  const variables = Object.entries(isClosing(job) ? withoutDate(job.env_vars) : job.env_vars ?? {});
+  const scheduledAt = job.env_vars?.HERO_SCHEDULED_AT;
   const schedule = /^(.+)@\d{4}-\d\d-\d\dT[\d:]{8}Z$/.exec(job.run?.id ?? job.id)?.[1];
   const origin = [
     ["Schedule", schedule && h("a", {href: scheduleAddress(schedule)}, schedule)],
     ["Template", job.run && templateLink(job.run.template)],
     ["Run", job.run?.role === "step" && jobLink(job.run.id)],
+    ["Scheduled for", scheduledAt && scheduledTime(scheduledAt)],
   ];
   const facts = isClosing(job) ? [["Caller", job.caller_id], ["Created", ago(job.created_at)]] : [
     ["Runner", h("a", {href: address("jobs", {runner: job.runner})}, job.runner)],
@@ -156,7 +168,7 @@ function describe(job, runner, options) {
     ["Caller", job.caller_id && h("a", {href: address("jobs", {caller_id: job.caller_id})}, job.caller_id)],
     ["Timeout", describeTimeout(job, runner)],
     ["Created", ago(job.created_at)],
-    ...options.filter(({name, is_shown: isShown}) => isShown && name in job).map(({name}) => describeOption(name, job[name])),
+    ...options.filter(({name, is_shown: isShown}) => isShown && name in job).map(({name}) => describeOption(name, job)),
     ["Dependents", job.dependents?.map(id => [jobLink(id), " "])],
     ["Allowed failure", job.allowed_failure],
     ["Too large to display", job.omitted?.join(", ")],
@@ -190,5 +202,5 @@ function placeOf(step, attempts) {
   return attempt || isStart ? ` on ${executedBy(attempt ?? step)}` : "";
 }
 
-const stepItem = step => h("li", {class: step.event.replace(".", " ")},
+const stepItem = step => isSkip(step) ? h("li", {}, ago(step.at), ` ${step.reason}`) : h("li", {class: step.event.replace(".", " ")},
   ago(step.at), ` ${step.event.slice(4)}${step.place}`, step.by && ` by ${step.by}`, step.reason && h("span", {class: "reason"}, ` ${plainReason(step.reason)}`));

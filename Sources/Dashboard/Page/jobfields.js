@@ -20,12 +20,13 @@ export const definitionOf = (job, options) =>
 export function jobFields(job, runners, timing = []) {
   const fields = controls(job, runners, timing);
   const named = fields.flatMap(element => [element, ...element.querySelectorAll("[name]")]).map(({name}) => name);
-  const others = Object.entries(job).filter(([name]) => !named.includes(name));
-  return [...fields, others.length > 0 && h("fieldset", {class: "kept"}, h("legend", {}, "Options to keep"), others.map(keepBox))];
+  const others = Object.keys(job).filter(name => !named.includes(name));
+  return [...fields, others.length > 0 &&
+    h("fieldset", {class: "kept"}, h("legend", {}, "Options to keep"), others.map(name => keepBox(name, job)))];
 }
 
-function keepBox([name, value]) {
-  const [label, shown] = describeOption(name, value);
+function keepBox(name, job) {
+  const [label, shown] = describeOption(name, job);
   return h("label", {}, h("input", {type: "checkbox", name: "kept", value: name, checked: true}), h("span", {}, `${label}: `, shown));
 }
 

@@ -25,7 +25,7 @@ export function filterForm(filters, refresh) {
     const target = address("jobs", {status: filters.status, each: filters.each, ...Object.fromEntries(new FormData(form)), ...period.read()});
     if (target === location.hash) refresh(); else location.hash = target;
   }},
-  text("Search", "search", {type: "search", placeholder: "ID, command or error (case-sensitive)"}),
+  text("Search", "search", {type: "search", placeholder: "ID, command, error or PARAMETER=value (case-sensitive)"}),
   text("Runner", "runner"), text("Context", "context_id"), text("Caller", "caller_id"), period.fields,
   h("button", {name: "apply"}, "Apply"));
   return form;

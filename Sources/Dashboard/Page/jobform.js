@@ -30,7 +30,7 @@ function jobForm(job, runners, options) {
     field("ID", h("input", {name: "id", required: true, maxlength: 256, value: newID(job.id), autocomplete: "off"}),
       "Must be unique. Submitting the same ID twice runs the job once."),
     jobFields(original, runners, timing),
-    dropped.length > 0 && h("p", {class: "none"}, `Not copied: ${dropped.map(({name}) => describeOption(name, job[name])[0]).join(", ")}.`),
+    dropped.length > 0 && h("p", {class: "none"}, `Not copied: ${dropped.map(({name}) => describeOption(name, job)[0]).join(", ")}.`),
     h("p", {class: "buttons"}, h("button", {class: "primary"}, "Run"))), data => submit(data, original));
 }
 

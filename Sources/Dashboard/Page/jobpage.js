@@ -2,6 +2,7 @@
 
 import {connection} from "./connection.js";
 import {progressOf} from "./group.js";
+import {parametersText, withoutDate} from "./parameters.js";
 import {memberName} from "./steps.js";
 
 const FIELDS = [
@@ -23,7 +24,8 @@ export async function loadPage(parameters, cursor, isGrouped, signal) {
   do {
     // Collapsing makes the node read more, so the first call tries without.
     const grouping = isGrouped && {fields: [...FIELDS, "run"], ...(page.calls > 0 && {collapse: true})};
-    const part = await connection.call("jobs.query", {...parameters, cursor: page.next, limit: PAGE - rows.size, fields: FIELDS, ...grouping});
+    const fields = parameters.search ? [...FIELDS, "run", "env_vars"] : FIELDS;
+    const part = await connection.call("jobs.query", {...parameters, cursor: page.next, limit: PAGE - rows.size, fields, ...grouping});
     for (const job of part.jobs) {
       const group = isGrouped ? groupOf(job) : null;
       const key = group ? `${group}.*` : job.id;
@@ -35,6 +37,10 @@ export async function loadPage(parameters, cursor, isGrouped, signal) {
   const own = await Promise.all([...rows.values()].map(async row => !await isOnOtherPage(row, parameters, cursor) && row));
   return {...page, rows: own.filter(Boolean)};
 }
+
+/** The parameters of a run in which a search has found its text. */
+export const matchingParameters = ({run, env_vars: variables}, search) => !search || !run || run.role === "step" ? ""
+  : parametersText(Object.fromEntries(Object.entries(withoutDate(variables)).filter(pair => pair.join("=").includes(search))));
 
 async function isOnOtherPage({job, group}, parameters, cursor) {
   if (!group || (!cursor && isMember(job))) return false;

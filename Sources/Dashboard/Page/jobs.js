@@ -5,7 +5,7 @@ import {cell, h, showList, table} from "./dom.js";
 import {ago, command, digits, jobLink, state, stateOf, templateLink, took} from "./format.js";
 import {progressOf, showGroup} from "./group.js";
 import {filterForm, parametersOf, readFilters} from "./jobfilters.js";
-import {addProgress, listMembers, loadPage, selectorsOf} from "./jobpage.js";
+import {addProgress, listMembers, loadPage, matchingParameters, selectorsOf} from "./jobpage.js";
 import {isTimed, timedStart} from "./options.js";
 import {keepFresh, REGULARLY} from "./refresh.js";
 import {address, showLinks} from "./route.js";
@@ -74,7 +74,8 @@ export function show(main, {query}, signal, report) {
     jobs.hidden = !rows.length;
     selection.keep(rows.map(({key}) => key));
     showList(jobs.tBodies[0], rows, ({key}) => key, item =>
-      h("tr", {}, h("td", {class: "choice"}, selection.box(item.key)), item.group ? groupCells(item, filters) : jobCells(item.job)));
+      h("tr", {}, h("td", {class: "choice"}, selection.box(item.key)),
+        item.group ? groupCells(item, filters) : jobCells(item.job, matchingParameters(item.job, filters.search))));
     showLinks(pages, [
       cursor && {text: "Newest", href: address("jobs", filters)},
       page.next && {text: filters.search ? "Search older jobs" : "Older", href: address("jobs", {...filters, cursor: page.next})},
@@ -99,8 +100,8 @@ function showTabs(tabs, filters, totals) {
 const filterLink = (job, name) =>
   job[name] ? h("a", {class: "line", title: job[name], href: address("jobs", {[name]: job[name]})}, job[name]) : null;
 
-const jobCells = job => [
-  cell("", h("span", {class: "line", title: job.id}, jobLink(job.id))),
+const jobCells = (job, match) => [
+  cell("", h("span", {class: "line", title: job.id}, jobLink(job.id)), match && h("small", {class: "line match", title: match}, match)),
   command(job.command), cell("", state(stateOf(job)), isTimed(job) && h("small", {}, ", ", timedStart(job))),
   ...originCells(job), cell("took", job.completed_at && took(job.started_at, job.completed_at)),
 ];

@@ -5,6 +5,8 @@ import {field} from "./dialog.js";
 import {h} from "./dom.js";
 import {jobLink, localTime, until} from "./format.js";
 import {readNeeds, resourcesText} from "./needs.js";
+import {address} from "./route.js";
+import {arrayOf, memberName} from "./steps.js";
 
 const CONDITION = String.raw`(failed|timeout|signal|\d{1,3})`;
 /** The keyword for an empty `retry_on` list. An empty field leaves the option unset instead. */
@@ -67,12 +69,36 @@ const commas = words => words.join(", ");
 const dateAndTime = at => new Date(at).toLocaleString();
 const upload = id => `upload ${id.slice(0, 12)}`;
 
+/**
+ * Links to jobs, each after its name if it has one. A whole array of the context is one link, since a computed one has
+ * unused members.
+ * @param entries pairs of a name and an ID.
+ */
+function jobLinks(entries, {context_id: context}) {
+  const ids = new Set(entries.map(([, id]) => id));
+  const arrays = Map.groupBy(entries, ([, id]) => context && arrayOf(memberName(id, context)) ? `${arrayOf(id)}.` : Symbol());
+  return [...arrays].flatMap(([prefix, members]) => {
+    const isWhole = members.length > 1 && members.every((_, index) => ids.has(`${prefix}${index + 1}`));
+    if (!isWhole) return members.map(([name, id]) => [name && `${name}: `, jobLink(id), " "]);
+    const [[name]] = members;
+    return [[name && `${arrayOf(name) ?? name}.*: `,
+      h("a", {class: "id", href: address("jobs", {context_id: context, search: prefix})}, `${prefix}*`), " "]];
+  }).flat();
+}
+
+const idLinks = (ids, job) => jobLinks(ids.map(id => [null, id]), job);
+
 /** Labels and formats. A further option needs no entry: it is then shown by its name, with its plain value. */
 const FORMATS = {
   priority: ["Priority"],
   run_at: ["Not before", dateAndTime],
   start_before: ["Start deadline", dateAndTime],
-  after: ["Depends on", ids => ids.map(id => [jobLink(id), " "])],
+  after: ["Depends on", idLinks],
+  is_condition: ["Is a condition"],
+  is_list: ["Lists an array's items"],
+  if_job: ["Condition", jobLink],
+  skip_with: ["Skipped with", idLinks],
+  item_from: ["Item from", ({job, index, max}) => [jobLink(job), ` (item ${index} of at most ${max})`]],
   on_failure: ["If a dependency fails"],
   strict: ["Strict"],
   always: ["Always runs"],
@@ -89,14 +115,14 @@ const FORMATS = {
   inputs: ["Input files", upload],
   args: ["Arguments", texts => texts.map(text => [h("code", {}, JSON.stringify(text)), " "])],
   artifacts: ["Artifacts", commas],
-  input_from: ["Input from", sources => Object.entries(sources).map(([name, id]) => [`${name}: `, jobLink(id), " "])],
+  input_from: ["Input from", (sources, job) => jobLinks(Object.entries(sources), job)],
   secret_env: ["Secrets", secrets => commas(Object.entries(secrets).map(([variable, name]) => `${name} as ${variable}`))],
 };
 
-/** Returns the label of an option, and its value for display. */
-export function describeOption(name, value) {
+/** Returns the label of a job's option, and its value for display. */
+export function describeOption(name, job) {
   const [label = name[0].toUpperCase() + name.slice(1).replaceAll("_", " "), format = plainly] = FORMATS[name] ?? [];
-  return [label, format(value)];
+  return [label, format(job[name], job)];
 }
 
 /** Returns the node's table of job options. */

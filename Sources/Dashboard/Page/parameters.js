@@ -32,3 +32,7 @@ export const readParameters = (data, {params}, given = {}) => Object.fromEntries
   .filter(([name, value]) => value !== params[name].default || Object.hasOwn(given, name)));
 
 export const parametersText = (values = {}) => Object.entries(values).map(([name, value]) => `${name}=${value}`).join(" ");
+
+/** The variables of a run's closing job, without those that the node adds for its scheduled time. */
+export const withoutDate = (variables = {}) =>
+  Object.fromEntries(Object.entries(variables).filter(([name]) => !["HERO_DATE", "HERO_SCHEDULED_AT"].includes(name)));

@@ -1,14 +1,16 @@
-// One schedule: its problems, its recent runs, and why the selected one failed or took as long as it did.
+// One schedule: its problems, its backfill, its runs, and why the selected one failed or took as long as it did.
 
+import {actionButton, perform} from "./actions.js";
 import {causeOf, firstFailure, showCause} from "./cause.js";
-import {connection} from "./connection.js";
+import {connection, UNAUTHORIZED} from "./connection.js";
+import {ask, field, notify} from "./dialog.js";
 import {cell, h, showList, table} from "./dom.js";
-import {exactSpan, jobLink, ownerNote, preciseSpan, state, templateLink, until} from "./format.js";
+import {ago, count, digits, exactSpan, jobLink, ownerNote, preciseSpan, state, templateLink, until} from "./format.js";
 import {parametersText} from "./parameters.js";
 import {loadProblems, problemItem} from "./problems.js";
 import {keepFresh, PROMPTLY, REGULARLY} from "./refresh.js";
 import {address} from "./route.js";
-import {drawRuns} from "./runchart.js";
+import {Calendar, drawRuns} from "./runchart.js";
 import {buttons, health, RUNS, shortTime, timing} from "./schedules.js";
 import {session} from "./session.js";
 import {loadSteps} from "./steps.js";
@@ -23,8 +25,9 @@ export function show(main, {name}, signal, report) {
   const [head, chart, selection, details] = [h("div"), h("div"), h("section", {"aria-label": "Selected run"}), h("div")];
   const problems = h("ul", {class: "problems"});
   const list = table("Recent runs", ["Scheduled for", "Outcome", "Duration", "Job"]);
+  const [backfill, calendar] = [h("div"), new Calendar()];
   const recent = h("div", {hidden: true}, chart, selection, h("h2", {}, "Recent runs"), list);
-  main.append(h("h1", {class: "id"}, name), head, problems, recent, details);
+  main.append(h("h1", {class: "id"}, name), head, problems, backfill, calendar.element, recent, details);
 
   let schedule, chosen, shownRun, leaving;
   function draw() {
@@ -32,6 +35,8 @@ export function show(main, {name}, signal, report) {
     const run = runs.find(({at}) => at === chosen) ?? runs.find(each => each.job_id && !["created", "queued"].includes(each.outcome)) ?? runs[0];
     showList(head, [schedule], () => "head", () => summarize(schedule, refresh));
     showList(details, [schedule], () => "details", describe);
+    showList(backfill, schedule.backfill ? [[schedule.backfill, obstacleOf(schedule)]] : [], () => "backfill", item =>
+      describeBackfill(name, ...item, refresh));
     recent.hidden = !run;
     if (!run) return;
     showList(chart, [[schedule, run.at]], () => "chart", item => drawRuns(...item, at => {
@@ -50,9 +55,10 @@ export function show(main, {name}, signal, report) {
   const refresh = keepFresh(async () => {
     schedule = await connection.call("schedule.get", {name, runs: RUNS});
     draw();
+    if (session.may("jobs.query")) await calendar.show(schedule);
   }, signal, report, PROMPTLY);
   keepFresh(async () => {
-    // The schedule's state and runs already show the other kinds.
+    // The schedule's state, runs and backfill already show the other kinds.
     const own = (await loadProblems({schedule: name})).filter(({kind}) => kind.startsWith("schedule_") && kind !== "schedule_failing");
     showList(problems, own, ({kind}) => kind, problem => problemItem({...problem, href: null}));
   }, signal, report, REGULARLY);
@@ -61,20 +67,100 @@ export function show(main, {name}, signal, report) {
 function summarize(schedule, refresh) {
   const {next: [next], runs, unreachable} = schedule;
   const [status, ...notes] = health(schedule);
+  const backfill = schedule.cron && schedule.overlap !== "replace" && !isUnfinished(schedule.backfill) &&
+    actionButton("schedule.backfill", "Backfill …", async () => { if (await startBackfill(schedule)) refresh(); });
   return h("div", {},
     h("div", {class: "summary"}, status, " ", timing(schedule), next && [". Next run ", until(next), ` (${shortTime(next)}).`],
       notes, ownerNote(schedule)),
-    h("p", {class: "actions"}, buttons(schedule, refresh, () => { location.hash = "#/schedules"; })),
+    h("p", {class: "actions"}, buttons(schedule, refresh, () => { location.hash = "#/schedules"; }).toSpliced(1, 0, backfill)),
     unreachable && h("p", {class: "warning"}, `May omit runs on unreachable nodes: ${unreachable.join(", ")}.`),
-    !runs.length && h("p", {class: "none"}, "No runs yet."));
+    !runs.length && !schedule.backfill && h("p", {class: "none"}, "No runs yet."));
+}
+
+const isUnfinished = backfill => ["running", "cancelling"].includes(backfill?.state);
+
+/** Why a backfill waits. The node reports errors, but not that a regular run has its turn. */
+function obstacleOf({backfill, overlap, runs}) {
+  if (backfill.waiting || backfill.state !== "running" || backfill.active_runs.length || overlap === "allow") return backfill.waiting;
+  const regular = runs.find(({outcome, job_id: id}) => id && ["created", "queued", "running"].includes(outcome));
+  return regular && `the run ${regular.job_id} has not finished`;
+}
+
+function describeBackfill(name, backfill, obstacle, refresh) {
+  const {from, to, parallel, rerun, total, completed, failed, kept, active_runs: active, failed_runs: failures} = backfill;
+  const ended = completed + failed + kept;
+  const parts = Object.entries({completed: completed + kept, failed, running: active.length, rest: total - ended - active.length})
+    .filter(([, runs]) => runs > 0).map(([kind, runs]) => {
+      const part = h("span", {class: kind});
+      part.style.flexGrow = runs;
+      return part;
+    });
+  const links = (label, ids, more) => ids.length > 0 && h("p", {class: "links"}, `${label}: `, ids.map(id => [jobLink(id), " "]),
+    more > 0 && `and ${digits(more)} more`);
+  const cancel = (label, question, text, action) => actionButton("schedule.backfill", label, async () => {
+    if (!await ask(question, {text, action, danger: true})) return;
+    if (await perform("schedule.backfill", {name, cancel: true}, `The backfill of ${name} is cancelled.`)) refresh();
+  });
+  return h("section", {class: "group backfill", "aria-label": "Backfill"},
+    h("div", {class: "bar"}, h("h2", {}, `Backfill of ${from} to ${to}`), state(backfill.state),
+      h("small", {}, `${parallel} at a time${rerun ? ", also completed runs" : ""}, requested `, ago(backfill.requested_at)),
+      h("span", {},
+        backfill.state === "running" && cancel("Cancel backfill …", `Cancel the backfill of ${name}?`,
+          "No further runs start. Those in progress continue.", "Cancel backfill"),
+        backfill.state === "failed" && cancel("Accept the gaps …", `Accept the failed runs of ${name}?`,
+          "The backfill counts as cancelled, and is no longer reported as a problem.", "Accept"))),
+    h("div", {class: "progress", role: "progressbar", "aria-label": "Finished runs", "aria-valuenow": ended, "aria-valuemax": total}, parts),
+    h("p", {class: "tally"}, h("strong", {}, `${digits(ended)} of ${digits(total)} finished`),
+      Object.entries({completed, failed, running: active.length}).map(([kind, runs]) => runs > 0 && h("span", {}, state(kind), ` ${digits(runs)}`)),
+      kept > 0 && h("span", {}, `${digits(kept)} had completed before`)),
+    obstacle && h("p", {class: "warning"}, `Waiting: ${obstacle}`),
+    links("In progress", active), links("Failed", failures, failed - failures.length));
+}
+
+/** What a backfill does with a firing, by the `action` of its plan. */
+const BACKFILL_ACTIONS = {
+  run: "to start", replace: "to delete and start again", unknown: "to start that may have completed before: no record remains",
+  wait: "unfinished, to wait for", keep: "completed, to keep",
+};
+
+/** Asks for a period, and has the node's plan confirmed. Returns whether the backfill has started. */
+async function startBackfill({name, time_zone: zone}, given = {}, problem) {
+  const date = (label, key) => field(label, h("input", {name: key, type: "date", required: true, min: "1970-01-01", value: given[key]}));
+  const answer = await ask(`Backfill ${name}`, {
+    text: `Runs the firings of a past period, oldest first. Both dates are included, in ${zone ?? "UTC"}.`, action: "Continue",
+    fields: [
+      problem && h("p", {class: "problem", role: "alert"}, problem), date("From", "from"), date("To", "to"),
+      field("Runs at a time", h("input", {name: "parallel", type: "number", required: true, min: 1, max: 32, value: given.parallel ?? 1})),
+      h("label", {}, h("input", {type: "checkbox", name: "rerun", checked: Boolean(given.rerun)}), " Also repeat completed runs"),
+    ],
+  });
+  if (!answer) return false;
+  const terms = {name, from: answer.from, to: answer.to, parallel: Number(answer.parallel), rerun: Boolean(answer.rerun)};
+  let plan;
+  try {
+    ({plan} = await connection.call("schedule.backfill", {...terms, dry_run: true}));
+  } catch (error) {
+    if (error.data?.cause === "invalid_params") return startBackfill({name, time_zone: zone}, answer, error.message);
+    if (error.code === UNAUTHORIZED) session.refuse("schedule.backfill");
+    notify(error.message, true);
+    return false;
+  }
+  const planned = Map.groupBy(plan, ({action}) => action);
+  const lines = Object.entries(BACKFILL_ACTIONS).filter(([action]) => planned.has(action))
+    .map(([action, words]) => h("p", {}, `${count(planned.get(action).length, "run")} ${words}.`));
+  const question = {fields: lines, action: "Start backfill", danger: planned.has("replace") || planned.has("unknown")};
+  if (!await ask(`Backfill ${name} from ${terms.from} to ${terms.to}?`, question)) return false;
+  return perform("schedule.backfill", {...terms, confirm: planned.has("unknown")}, `The backfill of ${name} has started.`);
 }
 
 function explainRun({at, outcome, job_id: id}, signal) {
   const [cause, timeline, note] = [h("div"), new Timeline(), h("p", {class: "warning"})];
+  let known;
   keepFresh(async () => {
     if (!id || !session.may("jobs.query")) return "final";
     const job = await connection.call("job.get", [id]);
-    const {steps, isTooLarge, unreachable} = job.run?.role === "closing" ? await loadSteps(id) : {steps: [{...job, after: [], name: "job"}]};
+    const {steps, isTooLarge, unreachable} = job.run?.role === "closing" ? await loadSteps(id, known) : {steps: [{...job, after: [], name: "job"}]};
+    known = steps;
     const failed = !job.completed_at && firstFailure(steps);
     showCause(cause, causeOf(failed ? await connection.call("job.get", [failed.id]) : job));
     await timeline.show(isTooLarge ? [] : steps);

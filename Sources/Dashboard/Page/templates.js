@@ -3,18 +3,18 @@
 import {connection} from "./connection.js";
 import {dismissErrors, field, notify} from "./dialog.js";
 import {cell, h, showList, table} from "./dom.js";
-import {ago, command, firstLine, jobAddress, jobLink, ownerNote, state, templateLink, took} from "./format.js";
+import {ago, command, firstLine, jobAddress, jobLink, ownerNote, scheduledTime, state, templateLink, took} from "./format.js";
 import {onSubmit} from "./jobfields.js";
 import {Listing} from "./listing.js";
 import {parameterFields, parametersText, readParameters} from "./parameters.js";
 import {keepFresh, PROMPTLY, REGULARLY} from "./refresh.js";
-import {address} from "./route.js";
+import {address, replaceFilters} from "./route.js";
 import {session} from "./session.js";
 
-const RUNS = 20;
+const [RUNS, MATCHING_RUNS] = [20, 200];
 
 export function show(main, {name, query}, signal, report) {
-  if (name) showOne(main, name, query.get("copy"), signal, report); else showAll(main, query, signal, report);
+  if (name) showOne(main, name, query, signal, report); else showAll(main, query, signal, report);
 }
 
 function showAll(main, query, signal, report) {
@@ -35,8 +35,9 @@ const row = template => h("tr", {},
   cell("parameters", Object.keys(template.params).join(", ") || null), cell("steps", template.step_count || 1),
   cell("on", template.runners.map(runner => [h("a", {href: address("jobs", {runner})}, runner), " "])));
 
-/** @param copied the ID of the run whose parameters fill the form. */
-function showOne(main, name, copied, signal, report) {
+/** @param query its `copy` is the run that fills the form, and its `param` and `value` filter the runs. */
+function showOne(main, name, query, signal, report) {
+  const copied = query.get("copy");
   const [head, recent, definition] = [h("div"), h("div"), h("div")];
   main.append(h("h1", {}, name), head, recent, definition);
   keepFresh(async () => {
@@ -48,7 +49,7 @@ function showOne(main, name, copied, signal, report) {
     head.append(h("p", {class: "summary"}, template.description, ownerNote(template)),
       session.may("template.run") ? runForm(template, former?.env_vars) : "");
     definition.append(h("h2", {}, "Definition"), ...Object.entries(template.steps ?? {job: template.job}).map(describeStep));
-    showRuns(recent, name, signal, report);
+    showRuns(recent, template, query, signal, report);
     return "final";
   }, signal, report);
 }
@@ -59,14 +60,18 @@ function runForm(template, given) {
   const form = h("form", {class: "job", "aria-label": "Run"},
     h("div", {class: "pairs"}, parameterFields(template, given),
       field("Run ID", h("input", {name: "id", required: true, value: `${name}:${random}`, autocomplete: "off"}),
-        "Submitting the same ID twice runs the template once.")),
+        "Submitting the same ID twice runs the template once."),
+      field("Scheduled time", h("input", {name: "scheduled_at", value: given?.HERO_SCHEDULED_AT, autocomplete: "off"}),
+        "Optional. Sets HERO_DATE and HERO_SCHEDULED_AT. A date means midnight UTC.")),
     h("div", {class: "actions"}, h("button", {class: "primary"}, "Run"),
       h("a", {class: "button", href: address("newschedule", {template: name})}, "Schedule …")));
   return onSubmit(form, async data => {
     dismissErrors();
+    const time = data.get("scheduled_at").trim().replace(/^\d{4}-\d\d-\d\d$/, "$&T00:00:00Z");
     try {
       const {id} = await connection.call("template.run", {
         name, id: data.get("id"), params: readParameters(data, template), caller_id: session.holder.caller_id ?? "dashboard",
+        scheduled_at: time || undefined,
       });
       location.hash = jobAddress(id);
       return true;
@@ -77,23 +82,46 @@ function runForm(template, given) {
   });
 }
 
-function showRuns(parent, name, signal, report) {
-  const none = h("p", {class: "none", hidden: true}, "No runs yet.");
+function showRuns(parent, {name, params}, query, signal, report) {
+  const none = h("p", {class: "none", role: "status", hidden: true});
   const gaps = h("p", {class: "problem", hidden: true});
-  const list = table("Recent runs", ["Run", "Parameters", "State", "Caller", "Created", "Duration"]);
-  parent.append(h("h2", {}, "Recent runs"), gaps, none, list);
-  keepFresh(async () => {
-    const {runs, unreachable = []} = await connection.call("template.runs", {name, limit: RUNS});
-    none.hidden = runs.length > 0;
+  const list = table("Recent runs", ["Run", "Scheduled for", "Parameters", "State", "Caller", "Created", "Duration"]);
+  list.className = "template-runs";
+  let filter = {param: query.get("param"), value: query.get("value")};
+  const form = filterForm(Object.keys(params), filter, chosen => {
+    filter = chosen;
+    replaceFilters({copy: query.get("copy"), ...(filter.value && filter)});
+    refresh();
+  });
+  parent.append(h("h2", {}, "Recent runs"), form, gaps, list, none);
+  const refresh = keepFresh(async () => {
+    const wanted = filter.param && filter.value ? {[filter.param]: filter.value} : undefined;
+    const {runs, unreachable = []} = await connection.call("template.runs", {name, params: wanted, limit: wanted ? MATCHING_RUNS : RUNS});
+    none.hidden = runs.length > 0 && runs.length < MATCHING_RUNS;
+    none.textContent = runs.length ? `Only the latest ${MATCHING_RUNS} matching runs are listed.`
+      : wanted ? `No runs with ${parametersText(wanted)}.` : "No runs yet.";
     list.hidden = !runs.length;
     gaps.hidden = !unreachable.length;
     gaps.textContent = `This list omits runs on unreachable nodes: ${unreachable.join(", ")}.`;
     showList(list.tBodies[0], runs, run => run.id, runRow);
+    // For a rare value, the node reads all runs of the template.
+    return wanted && !unreachable.length && runs.every(run => run.completed_at) && "final";
   }, signal, report, PROMPTLY);
 }
 
+function filterForm(names, {param, value}, apply) {
+  const form = h("form", {class: "filters", role: "search", hidden: !names.length, onsubmit: event => {
+    event.preventDefault();
+    apply(Object.fromEntries(new FormData(form)));
+  }},
+  field("Parameter", h("select", {name: "param"}, names.map(name => h("option", {selected: name === param}, name)))),
+  field("Exact value", h("input", {name: "value", type: "search", value, autocomplete: "off"})), h("button", {}, "Find runs"));
+  return form;
+}
+
 const runRow = run => h("tr", {},
-  cell("", jobLink(run.id)), command(parametersText(run.params)),
+  cell("", jobLink(run.id)), cell("for", run.scheduled_at && scheduledTime(run.scheduled_at)),
+  command(parametersText(run.params)),
   cell("", state(run.status), run.error && h("small", {class: "note"}, firstLine(run.error))),
   cell("caller", run.caller_id || null), cell("", ago(run.created_at)),
   cell("took", run.completed_at && took(run.created_at, run.completed_at)));

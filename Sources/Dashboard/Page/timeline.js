@@ -2,7 +2,7 @@
 
 import {connection} from "./connection.js";
 import {h, showList} from "./dom.js";
-import {jobAddress, preciseSpan, state, stateOf} from "./format.js";
+import {jobAddress, preciseSpan, stateOf, stepState} from "./format.js";
 
 /** What a job does after each event. After the others it has ended. */
 const PHASES = {
@@ -26,8 +26,8 @@ export class Timeline {
     const rows = [];
     for (const step of steps) {
       const readyAt = Math.max(0, ...step.after.map(id => ends.get(id) ?? 0));
-      const phases = step.not_run ? [] : phasesOf(await this.#eventsOf(step), readyAt);
-      rows.push({id: step.id, name: step.name, status: stateOf(step), attempt: step.attempt, phases});
+      const phases = step.not_run || step.skipped ? [] : phasesOf(await this.#eventsOf(step), readyAt);
+      rows.push({id: step.id, name: step.name, status: stateOf(step), decision: step.decision, attempt: step.attempt, phases});
     }
     const drawn = rows.filter(row => row.phases.length);
     this.element.hidden = !drawn.length;
@@ -70,7 +70,7 @@ function phasesOf(events, readyAt) {
   return phases;
 }
 
-function drawRow({id, name, status, attempt, phases, start, length}) {
+function drawRow({id, name, status, decision, attempt, phases, start, length}) {
   const bars = phases.map(({kind, from, to}) => {
     const bar = h("span", {class: kind, title: `${kind} ${preciseSpan((to - from) / 1000)} from ${new Date(from).toLocaleString()}`});
     Object.assign(bar.style, {left: `${(from - start) / length * 100}%`, width: `${(to - from) / length * 100}%`});
@@ -81,6 +81,6 @@ function drawRow({id, name, status, attempt, phases, start, length}) {
     return own.length ? `${kind} ${preciseSpan(own.reduce((sum, {from, to}) => sum + to - from, 0) / 1000)}` : [];
   });
   return h("li", {},
-    h("a", {class: "line", href: jobAddress(id), title: id}, name), state(status),
+    h("a", {class: "line", href: jobAddress(id), title: id}, name), stepState(status, decision),
     h("div", {class: "track", "aria-hidden": "true"}, bars), h("small", {}, totals.join(", "), attempt > 1 && ` in ${attempt} attempts`));
 }
