@@ -125,11 +125,15 @@ def test_responses_have_only_declared_fields(node):
         "wait_for": "main",
     }
     sizes = {"resources": {"cpus": 1}, "require": ["absent"]}
-    assert set(options | sizes) == set(SCHEMAS["JobOptions"]["properties"])
+    condition, source = {"is_condition": True}, {"is_list": True}
+    branches = {"if_job": "if", "skip_with": ["list"], "item_from": {"job": "list", "index": 1, "max": 2}}
+    assert set(options | sizes | condition | source | branches) == set(SCHEMAS["JobOptions"]["properties"])
     call("register_runner", name="sized", queue="sized")
     call("runner.update", name="sized", workers="cluster", max_resources={"cpus": 1})
     jobs = [job("first", "r", "echo 1"), job("failed", "r", "exit 3"), job("not-run", "r", after=["failed"])]
     jobs += [job("leased", "remote", **options), job("sized", "sized", **sizes)]
+    jobs += [job("if", "r", "true", **condition), job("list", "r", "echo item", **source)]
+    jobs += [job("member", "r", **branches), job("unused", "r", item_from={"job": "list", "index": 2, "max": 2})]
     assert call("jobs.submit", jobs=jobs) == [{"id": each["id"]} for each in jobs]
     features = ["args", "files", "secrets", "directory", "strict"]
     [leased] = call("work.fetch", runner="remote", worker="w", features=features, wait_seconds=60)
@@ -138,21 +142,24 @@ def test_responses_have_only_declared_fields(node):
     call("work.renew", leases=[leased["lease"]])
     call("worker.list")
     call("work.finish", lease=leased["lease"], error="no", retry=False, masked={"result": 1})
-    call("job.result", job_id="not-run")
+    for job_id in "not-run", "member", "unused":
+        call("job.result", job_id=job_id)
     for each in jobs:
         for method in "job.get", "job.history", "job.logs":
             call(method, job_id=each["id"])
     call("job.artifacts", job_id="first")
 
     call("template.set", name="t", runner="r", params={"WHO": {"default": ""}}, steps={"s": {"payload": "true"}})
-    call("template.run", name="t")
+    call("template.run", name="t", scheduled_at="2024-01-01T00:00:00+01:00")
     call("schedule.create", name="s", cron="@yearly", job={"runner": "r", "payload": "true"})
     call("schedule.trigger", name="s")
+    for dry_run in True, False:
+        call("schedule.backfill", name="s", dry_run=dry_run, **{"from": "2024-01-01", "to": "2024-01-01"})
     call("service.create", name="v", runner="r", payload="sleep 1000")
     wait_for("the service", lambda: call("service.get", name="v")["ready"])
     call("key.create", name="k", scopes=["read"])
     call("jobs.query", view="full")
-    call("jobs.query", fields=["array_size"])
+    call("jobs.query", fields=["array_size", "skipped", "unused"], unused=True)
     for method in "template.get", "template.runs":
         call(method, name="t")
     call("schedule.get", name="s")
@@ -184,9 +191,11 @@ def test_null_selects_the_default_of_every_optional_field(node):
 
     scheduled = nulls(SCHEMAS["ScheduledJob"]) | {"runner": "r", "payload": "true"}
     call("schedule.create", name="s", cron="@yearly", job=scheduled)
+    call("schedule.backfill", name="s", **{"from": "2024-01-01", "to": "2024-01-01"})
     parameters = {"WHO": nulls(SCHEMAS["TemplateParameter"])}
     call("template.set", name="t", job={"runner": "r", "payload": "true"}, params=parameters)
     call("template.run", name="t", params={"WHO": "me"})
+    call("template.runs", name="t")
     call("service.create", name="v", runner="r", payload="sleep 1000")
     call("key.create", name="k", scopes=["read"])
     call("job.logs", job_id="j")

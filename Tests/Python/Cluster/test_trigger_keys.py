@@ -141,6 +141,7 @@ def test_it_chooses_only_parameters_and_an_id_in_its_namespace(ci):
         assert start(id=run) == REFUSED, run
     for changes in {"name": "a-b"}, {"name": "absent"}, {"caller_id": "x"}, {"dry_run": True}, {"resume": True}:
         assert start(id="a:1", **changes) == REFUSED, changes
+    assert start(scheduled_at="2024-01-01T00:00:00Z") == REFUSED
     for changes in {"payload": "id"}, {"inputs": []}, {"params": {"V": "1; id"}}, {"params": {"V": "1", "PATH": "."}}:
         assert start(**changes) == INVALID, changes
     assert start(id="a:other") == start(id="a:forged") == -32004
