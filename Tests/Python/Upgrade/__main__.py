@@ -18,6 +18,7 @@ from . import (
     orders,
     refused_mix,
     rollback,
+    runs,
     services,
     succession,
 )
@@ -143,6 +144,7 @@ def move_store():
 def check(store):
     rollback.check(store)
     roll(store)
+    runs.check(store)
     default_key.check(store)
     alerts.check(store, OLD_BINARY)
     return_to_old_node(store)
