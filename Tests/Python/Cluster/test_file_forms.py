@@ -147,6 +147,7 @@ NO_STEP_KEYS = {
     "pipeline",
     "template",
     "param",
+    "scheduled-at",
     "resume",
     "from",
     "keep-completed",
@@ -547,6 +548,10 @@ def test_every_example_fits_the_schema(tmp_path):
         "steps: {a: {timeout: soon}}",
         "templates: {t: {steps: {a: {strict: maybe}}}}",
         "steps: {a: {backoff: {sec: 1}}}",
+        "steps: {a: {if: [x]}}",
+        "steps: {a: {array: {max: 3}}}",
+        "steps: {a: {array: {from: b, max: 1001}}}",
+        "steps: {a: {array: {from: b, limit: 3}}}",
     ],
 )
 def test_the_schema_refuses_a_mistake(text):

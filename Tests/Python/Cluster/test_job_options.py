@@ -19,7 +19,7 @@ NEVER = "0 0 29 2 *"
 
 
 class Sample(NamedTuple):
-    #: As `job.get` returns it. `first` is a completed job or step, and an upload stands as the name of its file.
+    #: As `job.get` returns it. The jobs and steps that it names have completed. An upload stands as its file's name.
     value: Any
     flags: str = ""
     #: Its line in `job show`, and its label and value on the dashboard.
@@ -40,6 +40,13 @@ SAMPLES = {
     "strict": Sample(True, "--strict", "strict", "Strict: yes"),
     "always": Sample(True, "", "always", "Always runs: yes"),
     "allow_failure": Sample(True, "", "allow_failure", "May fail: yes"),
+    "is_condition": Sample(True, "", "is_condition", "Is a condition: yes"),
+    "is_list": Sample(True, "", "is_list", "Lists an array's items: yes"),
+    "if_job": Sample("asked", "", "if job asked", "Condition: asked"),
+    "skip_with": Sample(["maybe"], "", "skip with maybe", "Skipped with: maybe"),
+    "item_from": Sample(
+        {"job": "listed", "index": 1, "max": 2}, "", "item from", "Item from: listed (item 1 of at most 2)"
+    ),
     "wait_for": Sample("all", "--wait-for all", "wait for all", "Wait for: all"),
     "array_size": Sample(3),
     "limit": Sample(
@@ -65,17 +72,28 @@ SAMPLES = {
     "secret_env": Sample({"T": "token"}, "--secret-env T=token", 'secret env {"T":"token"}', "Secrets: token as T"),
 }
 #: The options that set another one too. They get a job of their own, so that they cannot hide its loss.
-IMPLIED = {"always": {"on_failure": "run"}, "input_from": {"after": ["first"]}}
+IMPLIED = {
+    "always": {"on_failure": "run"},
+    "input_from": {"after": ["first"]},
+    "if_job": {"after": ["asked"]},
+    "skip_with": {"after": ["maybe"]},
+    "item_from": {"after": ["listed"], "array_size": 1},
+}
+#: The options that cannot share a job with the rest. A condition or a list cannot have `allow_failure`.
+APART = [["always", "input_from"], ["is_condition", "is_list", "if_job"], ["skip_with"], ["item_from"]]
+#: A job stores `skip_with` only for a step that can be skipped.
+MAYBE = {"maybe": BASE | {"if": "true"}}
 #: The options that an entrance lacks although their `contexts` allow them, each with the reason.
 GAPS = {
     "flags": {
         "always allow_failure": "they describe a step's part in its run",
+        "is_condition is_list if_job skip_with item_from": "they come from a step's `if`, `skip_with` and `array`",
         "traceparent": "the command takes it from the variable TRACEPARENT",
         "array_size": "--array sets it",
     },
     "python": {"array_size": "only the submitter of an array sets it"},
     "top level": {
-        "after on_failure input_from always allow_failure": "they relate one step to the others",
+        "after on_failure input_from always allow_failure skip_with": "they relate one step to the others",
         "unique": "the steps would refuse each other",
     },
     "template": {
@@ -96,6 +114,12 @@ class Walk:
             (node.sandbox.path / name).write_text(name)
         node.call("secret.set", runner="default", name="token", value="swordfish")
         client.run(Job(id="first", **BASE))
+        submit(
+            node,
+            {"id": "maybe", **BASE},
+            {"id": "asked", **BASE, "is_condition": True},
+            {"id": "listed", **BASE, "payload": "echo item"},
+        )
         files = {"stdin": node.sandbox.path / "in.txt", "inputs": [node.sandbox.path / "data.csv"]}
         client.run(Job(id="uploads", **BASE, **files))
         self.uploads = {name: node.call("job.get", job_id="uploads")[name] for name in files}
@@ -120,8 +144,9 @@ class Walk:
 
     def completed(self, job_id, run=""):
         """Waits for a job, which frees its unique key, and returns its options. Steps stand by their names."""
-        assert self.node.call("job.result", job_id=job_id) == {"success": ""}
-        text = json.dumps(self.options(self.node.call("job.get", job_id=job_id)))
+        result, job = self.node.call("job.result", job_id=job_id), self.node.call("job.get", job_id=job_id)
+        assert result == {"success": "true" if job.get("is_condition") else ""} and "skipped" not in job
+        text = json.dumps(self.options(job))
         return json.loads(text.replace(f'"{run}.', '"') if run else text)
 
     def submit(self, names):
@@ -150,7 +175,8 @@ def new_id():
 
 
 def batches(names):
-    groups = [name for name in names if name not in IMPLIED], [name for name in names if name in IMPLIED]
+    groups = [[name for name in names if not any(name in group for group in APART)]]
+    groups += [[name for name in names if name in group] for group in APART]
     return [group for group in groups if group]
 
 
@@ -164,7 +190,7 @@ def flags(names):
 
 
 def steps(names):
-    return {"first": BASE, "last": BASE | written(names)}
+    return (MAYBE if "skip_with" in names else {"first": BASE}) | {"last": BASE | written(names)}
 
 
 @pytest.fixture(scope="module")
@@ -289,7 +315,7 @@ def test_resume_repeats_only_the_steps_whose_result_may_change(walk, kind):
     names = walk.names("step", *[kind] * (kind in GAPS))
 
     def define(fields):
-        body = {"steps": {"first": BASE} | {name: BASE | fields(name) for name in names}}
+        body = {"steps": {"first": BASE} | MAYBE | {name: BASE | fields(name) for name in names}}
         if kind == "template":
             walk.node.call("template.set", name="resumed", **body)
         return f"--{kind}", "resumed" if kind == "template" else walk.write(body | {"sequential": False})
@@ -305,8 +331,8 @@ def test_resume_repeats_only_the_steps_whose_result_may_change(walk, kind):
     resume = "job", "run", "--resume", run, *define(lambda name: {})
     discarded = json.loads(walk.node.cli(*resume, "--dry-run", "--json").stdout)["discard"]
     reasons = {entry["id"].removeprefix(f"{run}."): entry["reason"] for entry in discarded if entry["id"] != run}
-    # These two also give their step its dependencies.
-    for name in "always", "input_from":
+    # These also give their step its dependencies.
+    for name in "always", "input_from", "skip_with":
         reasons[name] = reasons[name].replace("after, ", "")
     assert reasons == {name: f"{name} changed" for name in affected}
     walk.node.cli(*resume, "--yes")

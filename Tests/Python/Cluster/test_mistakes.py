@@ -54,6 +54,23 @@ def commands(node, keys):
         ('run: x\n    env: {DAY: "$(date -d yesterday +%F)"}', "env.DAY: $(…) is not evaluated"),
         ("run: x\n    env: DAY=$(date)", "!!str"),
         ("run: x\n    array: [$(ls)]", "!!str"),
+        ("run: x\n    if: always()", "always: true"),
+        ("run: x\n    if: ${{ github.ref == 'main' }}", "if: ${{ … }} is not evaluated"),
+        ("run: x\n    if: [ -s file ]", "quote it"),
+        ("run: x\n    if: ''", "no command"),
+        ("run: x\n    if: test (", "cannot be parsed"),
+        ("run: x\n    if: x\n  only.if: {run: x}", "rename"),
+        ("run: x\n    skip_with: [nothing]", '"nothing"'),
+        ("run: x\n    array: {from: nothing}", '"nothing"'),
+        ("run: x\n    array: {from: only}", "only"),
+        ("run: x\n    array: {max: 3}", "from: STEP"),
+        ("run: x\n  each: {run: x, array: {from: only, limit: 3}}", "array.limit"),
+        ("run: x\n  each: {run: x, array: {from: only, max: 0}}", "from 1 to 1000"),
+        ("run: x\n  each: {run: x, array: {from: only, max: 1001}}", "from 1 to 1000"),
+        ("run: x\n    allow_failure: true\n  each: {run: x, array: {from: only}}", "allow_failure"),
+        ("run: x\n    array: 1-2\n  each: {run: x, array: {from: only}}", "is an array"),
+        ("run: x\n    when: x", "if: COMMAND"),
+        *((f"run: x\n    {word}: [a, b]", "array: {from: STEP}") for word in ("foreach", "parallel", "matrix")),
     ],
 )
 def test_a_certain_mistake_in_a_file_is_refused(node, keys, remedy):
@@ -169,3 +186,23 @@ def test_an_unknown_field_is_refused_except_by_the_core_methods(node):
     assert (outcome["error"]["code"], outcome["error"]["data"]["field"]) == (-32602, "params.jobs[0].timout")
     assert node.call("job.run", job=job("typo", "default", "false", timout=5)) == {"error": "exit status 1"}
     assert node.call("jobs.submit", jobs=[node.call("job.get", job_id="typo") | {"id": "copy"}]) == [{"id": "copy"}]
+
+
+@pytest.mark.parametrize(
+    "fields, field",
+    [
+        ({"item_from": {"job": "list", "index": 3, "max": 2}}, "item_from.index"),
+        ({"item_from": {"job": "list", "index": 1, "max": 1001}}, "item_from.max"),
+        ({"item_from": {"job": "list", "max": 1}}, "item_from.index"),
+        ({"item_from": "list"}, "item_from"),
+        ({"if_job": ["a"]}, "if_job"),
+        ({"is_list": True, "allow_failure": True}, "allow_failure"),
+        ({"is_condition": True, "allow_failure": True}, "allow_failure"),
+        ({"is_condition": True, "executor": "python"}, "is_condition"),
+        ({"is_condition": True, "payload": "test ("}, "payload"),
+    ],
+)
+def test_a_bad_condition_or_list_is_refused_by_the_api(node, fields, field):
+    [outcome] = node.call("jobs.submit", jobs=[{"id": "branch", "runner": "default", "payload": "true", **fields}])
+    assert (outcome["error"]["code"], outcome["error"]["data"]["field"]) == (-32602, f"params.jobs[0].{field}")
+    assert "error" in node.respond("job.get", {"job_id": "branch"})

@@ -1,5 +1,7 @@
 """Features that decide when a job starts."""
 
+import os
+
 from .feature import CALLER_LIMIT, Feature
 
 
@@ -98,8 +100,29 @@ class Dependencies(Feature):
         self.complete("done")
         self.submit("pending", run_at="2090-01-01T00:00:00Z")
         self.submit("last", after=[self.id("done"), self.id("pending")])
+        # Conditions and lists end the way back to the previous release.
+        self.has_branches = self.scene.work.event.title != "Upgrade" or "HERO_OLD_BINARY" not in os.environ
+        if self.has_branches:
+            self.arrange_branches()
+
+    def arrange_branches(self):
+        """Three jobs are decided only after the event, by results from before it."""
+        self.complete("condition", payload="false", is_condition=True)
+        self.complete("list", payload="echo item", is_list=True)
+        self.submit("skipped", after=[self.id("pending")], if_job=self.id("condition"))
+        for index in 1, 2:
+            source = {"job": self.id("list"), "index": index, "max": 2}
+            self.submit(f"member{index}", payload="echo $HERO_ITEM", after=[self.id("pending")], item_from=source)
 
     def check(self):
         self.call("job.start", job_id=self.id("pending"), now=True)
         self.wait("last")
+        if self.has_branches:
+            self.check_branches()
         assert self.starts() == ["done", "pending", "last"]
+
+    def check_branches(self):
+        for name in "skipped", "member1", "member2":
+            self.wait(name)
+        assert self.get("member1")["result"] == {"success": "item\n"}
+        assert self.get("skipped")["skipped"] and self.get("member2")["unused"]
