@@ -61,6 +61,7 @@ class Trial:
         self.kills, self.stops, self.urgent = [], set(), {}
         self.ledger.touch()
         config = {"secrets": {"keys": [secrets.token_hex(32)]}, "jobs": {"priority_aging": 0}}
+        config["log"] = {"level": "debug", "format": "json"}
         self.cluster = Cluster(sandbox, store, 0, config)
         if place == "peer":
             self.cluster.add(config={"jobs": {"slots": 0}})
@@ -110,6 +111,12 @@ class Trial:
     def entries(self):
         return [Entry(*line.split()) for line in self.ledger.read_text().rpartition("\n")[0].splitlines()]
 
+    def choices(self):
+        """When the owner last took each job from its queue. PostgreSQL dates `started_at` by the later write."""
+        lines = (self.sandbox.path / f"{self.node.name}.log").read_text().rpartition("\n")[0].splitlines()
+        entries = (json.loads(line) for line in lines if "job dequeued" in line)
+        return {entry["job"]: datetime.fromisoformat(entry["time"]) for entry in entries}
+
     def status(self):
         return self.node.call("get_runner_status", actor_id="r")
 
@@ -143,7 +150,8 @@ class Trial:
         waiting, started = self.node.jobs(runner="r", status="queued"), {entry.job for entry in entries}
         if not self.kills:
             assert [each for each in waiting if each["id"] not in started and each["attempt"]] == []
-        starts = [datetime.fromisoformat(each["started_at"]) for each in self.node.jobs() if each.get("started_at")]
+        choices = self.choices()
+        starts = [choices[each["id"]] for each in self.node.jobs() if each.get("started_at")]
         assert [start for start in starts if start > paused] == []
         assert self.entries() == entries
         self.node.call("runner.resume", name="r")
@@ -214,11 +222,11 @@ class Trial:
         if self.slots == 1:
             planned = [each["id"] for each in self.in_order() if each["id"] in firsts]
             assert [name for name in firsts if name not in self.urgent] == planned
+        choices = self.choices()
         for name, submitted in self.urgent.items() if not self.kills else ():
             for other in self.ended.values():
                 if other["attempt"] == 1 and other.get("started_at") and other["id"] != name:
-                    start = datetime.fromisoformat(other["started_at"])
-                    assert not submitted < start < datetime.fromisoformat(self.ended[name]["started_at"]), other
+                    assert not submitted < choices[other["id"]] < choices[name], other
 
     def check_concurrency(self):
         """A job that was killed has no end, so it does not count."""
