@@ -1,10 +1,14 @@
 /// The script of a condition. Many commands return 1 for an error, so that status means false only from the last
-/// statement, and there neither from `cd` nor from a command that feeds a pipe.
+/// statement, and there neither from `cd` nor after a failed command whose output is read.
 package enum ConditionScript {
+  /// The action for `ERR` in the last statement. It signals the script's shell if the failed command was writing into a
+  /// pipe, whose reader would take the missing output for an answer. Descriptor 9 is the script's own output.
   private static let pipeCheck = #"""
-    hero_all=${PIPESTATUS[*]}; [[ $hero_all != *" "* || ${hero_all% *} != *[1-9]* ]] || \#
-    { echo "a command before the end of the pipeline failed: status ${hero_all// / | }" >&2; exit 2; }
+    hero_all=" ${PIPESTATUS[*]}"; \#
+    if [[ ${hero_all% *} == *[1-9]* || -p /dev/fd/1 && ! /dev/fd/1 -ef /dev/fd/9 ]]; then kill -USR1 $$; fi
     """#
+  private static let pipeFailure =
+    "a command failed whose output the condition reads through | or $(...); if that is expected, add `|| true` to it"
 
   /// Why a script cannot be a condition. It continues the name of the script's field.
   package static func refusal(of script: String) -> String? {
@@ -27,10 +31,12 @@ package enum ConditionScript {
       String(decoding: source[..<start], as: UTF8.self), String(decoding: source[start...], as: UTF8.self)
     )
     return #"""
-      set -e; \#(earlier)hero_last=$?; set +e; (set -e; cd() { command cd "$@" || exit 2; }; \#
-      [ -z "${BASH_VERSION-}" ] || command trap '\#(pipeCheck)' ERR; (exit $hero_last) && :; \#(last)
+      set -e; \#(earlier)hero_last=$? hero_failed=; set +e; command trap hero_failed=1 USR1; \#
+      (set -e; cd() { command cd "$@" || exit 2; }; \#
+      [ -z "${BASH_VERSION-}" ] || { set -E; command trap '\#(pipeCheck)' ERR; }; (exit $hero_last) && :; \#(last)
 
-      ); hero_last=$?; case $hero_last in 1) exit \#(falseStatus);; \#(falseStatus)) exit 2;; esac; exit $hero_last
+      ) 9>&1; hero_last=$?; case $hero_last.$hero_failed in 1.) exit \#(falseStatus);; \#(falseStatus).*) exit 2;;
+      1.1) echo '\#(pipeFailure)' >&2; exit 2;; esac; exit $hero_last
       """#
   }
 }
