@@ -99,6 +99,21 @@ extension StoreCheck {
       let retried = try await store.blockedJobs(of: runner, .after(.min), limit: 9).first { $0.id == id }
       #expect(retried?.timing.value?.after == [x, y])
     },
+    StoreCheck("the write that admits a member stores its item, and a later one replaces it") { under in
+      var options = JobOptions()
+      options.after = [JobID(trusted: "list")]
+      options.branch.itemFrom = Branch.ItemSource(list: options.after[0], index: 2, maximum: 9)
+      let job = Job.sample("member", runner: "a", options: options)
+      _ = try await under.store.create(.queued(job))
+      for (text, count) in [("a item=b, 100% é'\\1", 3), ("", 2)] {
+        _ = try await under.store.transition(
+          job.id, .narrowDependencies(to: [], item: ListItem(text, of: count), at: .at(1)))
+        let stored = try await under.reopen().record(job.id).job
+        #expect(stored == job && stored.branch?.item == ExactText(text) && stored.options?.arraySize == Int32(count))
+        _ = try await under.store.transition(job.id, .failed(at: .at(2)))
+        _ = try await under.store.transition(job.id, .retry(at: .at(3)))
+      }
+    },
     StoreCheck("jobs with a start deadline are paged, and are found by that time once it has passed") { under in
       let store = under.store
       for (number, time) in [Int64(900), nil, 500, 400, 100, 600, 600, 50].enumerated() {

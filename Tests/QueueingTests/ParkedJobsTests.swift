@@ -175,6 +175,7 @@ private struct ParkingModel {
     }
     switch outcome {
     case .stepsEnded(let id, _): Issue.record("\(id) closes no run")
+    case .decided(let id, _): Issue.record("\(id) has no branch")
     case .failed(let id, let dependency):
       if row.options.onFailure != .fail || !row.options.after.contains(dependency) || ends[dependency] == nil {
         violations.append("\(id) failed because of \(dependency)")

@@ -41,7 +41,13 @@ func readNote(_ bytes: [UInt8]) -> Bool {
     precondition((try? LeftoverRun(wireBytes: run.wireBytes))?.leftovers.note == run.leftovers.note, "\(run)")
   }
   if let placement { precondition(PlacementOverride(body: placement.body) == placement, "\(placement)") }
-  return site != nil || run != nil || placement != nil
+  let (backfill, progress) = (try? Backfill(wireBytes: bytes), try? BackfillProgress(wireBytes: bytes))
+  if let backfill {
+    _ = (BackfillStatus(backfill, nil).state, backfill.terms.dates)
+    precondition((try? Backfill(wireBytes: backfill.wireBytes)) == backfill, "\(backfill)")
+  }
+  if let progress { precondition((try? BackfillProgress(wireBytes: progress.wireBytes)) == progress, "\(progress)") }
+  return site != nil || run != nil || placement != nil || backfill != nil || progress != nil
 }
 
 func readTemplate(_ bytes: [UInt8]) -> Bool {

@@ -118,6 +118,7 @@ struct KeyTests {
     ("service.get", [.user, .read], ["name": "v"], .nothing),
     ("service.logs", [.user, .read], ["name": "v"], .nothing),
     ("service.list", [.user, .read], ["runner": "r"], .runner),
+    ("schedule.backfill", [.user], ["name": "s"], .nothing),
     ("template.set", [.user], ["name": "t"], .nothing), ("template.delete", [.user], ["name": "t"], .nothing),
     ("template.run", [.user], ["name": "t"], .nothing), ("template.runs", [.user, .read], ["name": "t"], .nothing),
     ("template.get", [.user, .read], ["name": "t"], .nothing), ("template.list", [.user, .read], [:], .nothing),
