@@ -25,6 +25,7 @@ package struct BackfillRound: Sendable {
   /// The active times whose runs are not wholly stored.
   private var missing: [Int64] = []
   private var error: SupervisorError?
+  private var isYielding = false
 
   /// So that a cancellation is noticed among many completed runs.
   private static let maximumKept = 200
@@ -47,7 +48,8 @@ package struct BackfillRound: Sendable {
     }
     created.formUnion(zip(missing, errors).filter { $0.1 == nil }.map(\.0))
     let (saved, obstacle) = (progress, errors.compactMap(\.self).first ?? error)
-    progress.setObstacle(obstacle.map { "\($0)" }, isLasting: obstacle?.isTransient == false)
+    let turn = isYielding ? "a regular run of the schedule is unfinished" : nil
+    progress.setObstacle(obstacle.map { "\($0)" } ?? turn, isLasting: obstacle?.isTransient == false)
     if progress != saved { _ = try await stores.save(progress, over: saved) }
   }
 
@@ -69,8 +71,9 @@ package struct BackfillRound: Sendable {
   }
 
   private mutating func takeFirings() async throws(SupervisorError) {
-    guard !backfill.isCancelled, hasRoom, try await !stores.hasRegularRun(besides: known.active) else { return }
-    while hasRoom, progress.kept - known.kept < Self.maximumKept {
+    guard !backfill.isCancelled, hasRoom else { return }
+    isYielding = try await stores.hasRegularRun(besides: known.active)
+    while !isYielding, hasRoom, progress.kept - known.kept < Self.maximumKept {
       guard let time = stores.firing(after: progress.cursor), time <= backfill.last else {
         throw .nodeUnavailable(nil, "its schedule's times have changed; cancel it, and start another")
       }

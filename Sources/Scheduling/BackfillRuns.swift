@@ -123,7 +123,7 @@ extension RunnerRegistry {
       if let status { return !status.isFinal ? .wait : status == .completed && !reruns ? .keep : .replace }
       if reruns { return .run }
       if recordedStatus(at: time, of: name) == .completed { return .keep }
-      let hasFired = time >= entry.schedule.createdAt && time <= entry.last?.time ?? .min
+      let hasFired = time > entry.schedule.createdAt && time <= entry.last?.time ?? .min
       return hasFired && !notes.runs.contains { $0.time == time } ? .unknown : .run
     }
   }

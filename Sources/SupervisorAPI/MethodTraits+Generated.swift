@@ -110,7 +110,7 @@ extension MethodTraits {
     "schedule.resume": MethodTraits(scopes: [.user], subjects: [Subject(["name"], "schedule")]),
     "schedule.delete": MethodTraits(scopes: [.user], subjects: [Subject(["name"], "schedule")]),
     "schedule.trigger": MethodTraits(scopes: [.user], subjects: [Subject(["name"], "schedule")]),
-    "schedule.backfill": MethodTraits(scopes: [.user], subjects: [Subject(["name"], "schedule"), Subject(["dry_run"], "dry_run"), Subject(["cancel"], "cancel"), Subject(["from"], "from"), Subject(["to"], "to")]),
+    "schedule.backfill": MethodTraits(scopes: [.user], subjects: [Subject(["name"], "schedule"), Subject(["dry_run"], "dry_run"), Subject(["cancel"], "cancel"), Subject(["from"], "first_date"), Subject(["to"], "last_date")]),
     "worker.list": MethodTraits(scopes: [.user, .read], isOpen: true),
     "work.fetch": MethodTraits(scopes: [.worker, .user], subjects: [Subject(["runner"], "runner"), Subject(["worker"], "worker")], isFrequent: true),
     "work.renew": MethodTraits(scopes: [.worker, .user]),

@@ -14,7 +14,7 @@ package struct ResumePlan: Sendable {
     package var started, ended: Stamp?
     /// Whether it has completed under another release than its runner's current one.
     package var hasOtherRelease = false
-    /// `JobRecord.isUnused`.
+    /// Whether it is a member of a computed array without an item, and not the first.
     package var isUnused = false
 
     package init(_ job: Job, _ status: JobStatus) { (self.job, self.status) = (job, status) }
@@ -72,6 +72,7 @@ package struct ResumePlan: Sendable {
     let byID = Dictionary(stored.map { ($0.job.id, $0) }) { first, _ in first }
     let known = roster ?? Set(stored.flatMap { $0.job.options?.after ?? [] })
     var repeated: Set<JobID> = []
+    let sizes = Dictionary(stored.compactMap { $0.job.branch?.itemFrom }.map { ($0.list, $0.maximum) }) { min($0, $1) }
     for job in wanted {
       let dependencies = job.options?.after ?? []
       let repeatedDependency = dependencies.first { repeated.contains($0) }
@@ -101,6 +102,8 @@ package struct ResumePlan: Sendable {
           continue
         }
         if let reason, old.status == .completed, !old.isUnused { discarded.append((job.id, reason)) }
+      } else if let source = job.branch?.itemFrom, source.index > sizes[source.list] ?? .max {
+        // A higher maximum has added it.
       } else if known.contains(job.id) || (roster == nil && repeatedDependency == nil) {
         missing.append(job.id)
       }

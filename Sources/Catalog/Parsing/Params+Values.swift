@@ -39,7 +39,7 @@ extension Params {
   }
 
   /// Like `invalid(_:expected:got:)`, for a field whose text is no secret and may be quoted.
-  private func invalid(_ name: String, expected: String, text: String) -> JSONRPCError {
+  func invalid(_ name: String, expected: String, text: String) -> JSONRPCError {
     let shown = JSON.string(text.shortened(toBytes: 64)).text
     return .invalidParams(field: field(name), expected: expected, problem: "expected \(expected), got \(shown)")
   }

@@ -43,6 +43,8 @@ public final class ScheduleDirectory: Sendable {
     notes?.learn(record)
   }
 
+  /// The few schedules that have had a backfill.
+  private let backfilled = RecordCache<Void>(.backfill) { _ in () }
   package let streaks = RecordCache<FailureStreak>(.failureStreak) { try? FailureStreak(wireBytes: $0.body) }
   package let runNotes = RunNotes()
   package let recentFirings = RecentFirings()
@@ -65,8 +67,8 @@ public final class ScheduleDirectory: Sendable {
 
   package var backfills: [ScheduleName: BackfillStatus] {
     var found: [ScheduleName: BackfillStatus] = [:]
-    for (name, notes) in notesByName.all {
-      if let status = notes.backfill { found[ScheduleName(trusted: name.rawValue)] = status }
+    for name in backfilled.all.keys.map({ ScheduleName(trusted: $0.rawValue) }) {
+      found[name] = notes(of: name).backfill
     }
     return found
   }
@@ -139,6 +141,7 @@ public final class ScheduleDirectory: Sendable {
   /// Applies a schedule, firing or note record. Ignores records of other kinds.
   public func learn(_ record: Record) {
     streaks.learn(record)
+    backfilled.learn(record)
     let isCached = firings.learn(record) || notesByName.learn(record)
     guard isCached || record.kind == Schedule.kind, let name = try? ScheduleName(record.name.rawValue) else { return }
     guard [Schedule.kind, .scheduleProblem, .scheduleTriggers, .backfill, .backfillProgress].contains(record.kind)

@@ -38,7 +38,7 @@ extension Backfill.Terms {
   package init(_ params: Params) throws(JSONRPCError) {
     func day(_ name: String) throws(JSONRPCError) -> Int64 {
       guard let day = TimeText.day(try params.string(name)), day >= 0 else {
-        throw params.invalid(name, expected: "a date from 1970 on, such as 2027-01-05", got: params.optional(name))
+        throw params.invalid(name, expected: "a date from 1970 on, such as 2027-01-05", text: try params.string(name))
       }
       return day
     }

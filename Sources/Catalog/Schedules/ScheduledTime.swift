@@ -1,5 +1,6 @@
 import JSONRPC
 import JobModel
+import Shell
 
 /// The time that a run stands for, on the clock of its schedule's zone.
 package struct ScheduledTime: Sendable {
@@ -52,6 +53,33 @@ extension Job {
   /// The variables of a template's run, if this is its closing job or its only one.
   package var parameters: [VariableName: String] {
     runMark == nil || runMark?.role == .step ? [:] : undated.environment
+  }
+}
+
+extension Template {
+  /// Returns a variable of the scheduled time that a script expands, and that would be empty in a run without one.
+  func findDatedVariable() -> String? {
+    let jobs =
+      switch work {
+      case .job(let fields): [fields]
+      case .steps(let steps): steps.map(\.fields)
+      }
+    for job in jobs where job["executor"] == nil || job["executor"] == "shell" {
+      guard let script = job["payload"]?.stringValue?.utf8, script.contains("HERO_".utf8) else { continue }
+      for name in [ScheduledTime.dateVariable.rawValue, ScheduledTime.variable.rawValue] {
+        let uses = script.ranges(of: "$\(name)".utf8).contains { script[$0.upperBound...].first?.isNameByte != true }
+        guard uses || script.contains("${\(name)}".utf8),
+          // The script may have a default or a test of its own.
+          !["=", ":-", ":=", "-", "+", ":+"].contains(where: {
+            script.contains("\($0 == "=" ? "" : "{")\(name)\($0)".utf8)
+          }),
+          !parameters.contains(where: { $0.name == name }), job["env_vars"]?[name] == nil,
+          job["secret_env"]?[name] == nil
+        else { continue }
+        return name
+      }
+    }
+    return nil
   }
 }
 

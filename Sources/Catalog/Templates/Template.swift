@@ -42,6 +42,8 @@ package struct Template: Sendable {
   var samples: [Job] = []
   /// Whether its jobs get the defaults of new work. The record then has the member `rules`.
   var hasDefaults = false
+  /// See `findDatedVariable`.
+  var datedVariable: String?
 
   /// The fields with which a new template would behave like this one.
   package var members: JSONObject {

@@ -37,9 +37,11 @@ extension Template {
     members["strict"] = try strictness(in: params).map(JSON.bool)
     members["params"] = .object(declared.object)
     for field in ["job", "steps"] { members[field] = params.optional(field) }
-    return Template(
+    var template = Template(
       name: name, parameters: parameters, work: work, runner: runner, runners: Set(others + [runner]).sorted(),
       written: members, size: RunSize(work))
+    template.datedVariable = template.findDatedVariable()
+    return template
   }
 
   /// Returns the field `params`, with an object for each name.

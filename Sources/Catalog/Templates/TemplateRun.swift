@@ -27,6 +27,9 @@ extension Template {
     async throws(JSONRPCError) -> TemplateRun
   {
     let values = try variables(for: given)
+    if options.scheduledTime == nil, let name = datedVariable {
+      throw .invalidField("params.scheduled_at", "is required, because template \"\(self.name)\" uses $\(name)")
+    }
     if size.jobs <= 16, options.after.count <= 16, size.bytes(with: values, id: id.rawValue, caller: caller) <= 16_384 {
       return try run(id, variables: values, caller: caller, trace: trace, options: options)
     }

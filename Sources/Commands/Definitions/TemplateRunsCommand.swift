@@ -10,6 +10,7 @@ struct TemplateRunsCommand: AsyncParsableCommand {
       EXAMPLES
         hero-supervisor template runs report
         hero-supervisor template runs report --param TENANT=acme
+        hero-supervisor template runs report --param HERO_DATE=2027-01-05
       """)
 
   @OptionGroup var client: ClientOptions

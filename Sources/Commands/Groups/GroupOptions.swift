@@ -68,7 +68,9 @@ struct GroupOptions: ParsableArguments {
       throw ValidationError("--each-node cannot be combined with an array, a pipeline or a template")
     }
     if template == nil, !param.isEmpty { throw ValidationError("--param needs --template") }
-    if template == nil, scheduledAt != nil { throw ValidationError("--scheduled-at needs --template") }
+    if template == nil, scheduledAt != nil {
+      throw ValidationError("--scheduled-at needs --template; otherwise pass --env HERO_DATE=DATE")
+    }
     if template != nil, let flag = fields.definingFlag {
       throw ValidationError(
         "\(flag) cannot be combined with --template, which defines the jobs; pass values with --param")

@@ -41,7 +41,8 @@ struct MemberOutput: Sendable {
     if isNotRun { return "not run (\(culprit.map { "\($0) failed" } ?? error ?? status))" }
     if isSkipped { return "skipped" }
     if let decision { return decision }
-    return site.map { "\(status) on \($0)" } ?? status
+    let item = failedJob?["item"]?.stringValue.map { ", with the item \(quoted($0))" } ?? ""
+    return (site.map { "\(status) on \($0)" } ?? status) + item
   }
 
   init(id: String, status: String, isTask: Bool) { (self.id, self.status, self.isTask) = (id, status, isTask) }

@@ -8,13 +8,13 @@ struct ResumeReport {
   let run: JobGraph.Run
   /// Whether it is known which steps the run had.
   let knowsRoster: Bool
-  /// The unused members of arrays, which people need not see.
+  /// The members of arrays that have no item, which people need not see.
   var unused: Set<JobID> = []
 
-  private var kept: [JobID] { plan.kept.filter { !unused.contains($0) } }
+  private func used(_ ids: [JobID]) -> [JobID] { ids.filter { !unused.contains($0) } }
 
   var text: String {
-    let lists = [("keep", kept), ("run", plan.submitted), ("delete", plan.removed.filter { !unused.contains($0) })]
+    let lists = [("keep", plan.kept), ("run", plan.submitted), ("delete", plan.removed)].map { ($0.0, used($0.1)) }
       .filter { !$0.1.isEmpty }
     var (reasons, steps): ([ResumePlan.Reason], [ResumePlan.Reason: [JobID]]) = ([], [:])
     for (id, reason) in plan.discarded {
@@ -41,7 +41,7 @@ struct ResumeReport {
     guard !plan.cleanUps.isEmpty else { return repeats }
     return repeats + [
       (
-        "\(run.names(plan.cleanUps)) has run since, and may have undone a kept step: \(run.names(kept))",
+        "\(run.names(plan.cleanUps)) has run since, and may have undone a kept step: \(run.names(used(plan.kept)))",
         "repeat such a step with --from STEP, or pass --yes if its work still stands"
       )
     ]

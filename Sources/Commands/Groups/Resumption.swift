@@ -48,8 +48,9 @@ struct Resumption: Sendable {
         status: .refused)
     }
     try requireChoice(about: plan.ofOtherReleases)
-    let report = ResumeReport(
-      plan: plan, run: run, knowsRoster: roster != nil, unused: Set(stored.filter(\.isUnused).map(\.job.id)))
+    let later = wanted.filter { $0.branch?.itemFrom?.index ?? 1 > 1 }.map(\.id)
+    let unused = Set(later + stored.map(\.job.id)).subtracting(stored.filter { !$0.isUnused }.map(\.job.id))
+    let report = ResumeReport(plan: plan, run: run, knowsRoster: roster != nil, unused: unused)
     if !choices.isDryRun { StandardStreams.error(report.text) }
     let needsConsent = !choices.isConfirmed && !choices.isDryRun
     if needsConsent, !Question.canBeAsked, let first = report.doubts.first {
@@ -77,12 +78,14 @@ struct Resumption: Sendable {
       text, hints: ["pass --keep-completed if their results still stand, or --from STEP to repeat from there"])
   }
 
-  /// Returns the jobs that `--from` names.
+  /// Returns the jobs that `--from` names, and their conditions.
   private func requested(among wanted: [Job]) throws(CommandFailure) -> Set<JobID> {
     let steps = wanted.map { $0.environment[VariableName(trusted: "HERO_STEP")] }
     var ids: Set<JobID> = []
     for name in choices.from {
-      let found = zip(wanted, steps).filter { $1 == name || $0.id.rawValue == "\(run.prefix).\(name)" }
+      let found = zip(wanted, steps).filter {
+        $1 == name || $0.rules.isCondition && $1 == "\(name).if" || $0.id.rawValue == "\(run.prefix).\(name)"
+      }
       guard !found.isEmpty else {
         let hint = didYouMean(name, among: Set(steps.compactMap(\.self)).sorted())
         throw .usage("--from: \(quoted(run.prefix)) has no step \(quoted(name))", hints: [hint].compactMap(\.self))
@@ -128,11 +131,11 @@ struct Resumption: Sendable {
     try requireOwn(job)
     guard let status = JobStatus(exactly: job[cell: "status"]) else { throw .unexpected("job.get", job) }
     var stored = ResumePlan.Stored(try comparable(job.objectValue ?? [:]), status)
+    stored.isUnused = job["item_from"]?["index"]?.intValue ?? 1 > 1 && job["item"] == nil
     guard status == .completed else { return stored }
     // The attempts of a worker name no release.
     let attempt = job["attempts"]?.elements.last
     let isSkipped = job["skipped"] == true
-    stored.isUnused = job["unused"] == true
     if let current = releases[stored.job.runner], !isSkipped, stored.job.executor != .echo, attempt?["worker"] == nil {
       stored.hasOtherRelease = attempt?["release"] ?? .null != current
     }

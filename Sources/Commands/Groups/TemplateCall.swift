@@ -42,7 +42,10 @@ struct TemplateCall {
 
   /// Adds `--scheduled-at`. A time without a zone keeps its local date.
   mutating func setScheduledTime(_ text: String) throws(CommandFailure) {
-    let time = try FlagValue.time("--scheduled-at", text).time.milliseconds / 1000
+    let time: Int64
+    do { time = try TimeText(text).time.milliseconds / 1000 } catch {
+      throw FlagValue.invalid("--scheduled-at", text, error.expected)
+    }
     let offset = TimeText.offset(in: text) ?? TimeText.systemOffset(at: time)
     request["scheduled_at"] = .string(ScheduledTime(time, offset: offset).text)
   }

@@ -109,7 +109,8 @@ struct JobShow: AsyncParsableCommand {
     if let step = job["failed_step"] {
       let (id, place) = (step[cell: "id"], site(ofAttempt: step).map { " on \($0)" } ?? "")
       let lines = rows("error", step["error_lines"]?.elements.map(\.cell) ?? [])
-      return [("failed step", id + place)] + lines + [("step logs", "hero-supervisor job logs \(shellWord(id))")]
+      let item = step["item"]?.stringValue.map { [("its item", summary($0))] } ?? []
+      return [("failed step", id + place)] + item + lines + [("step logs", "hero-supervisor job logs \(shellWord(id))")]
     }
     guard let error = job["result"]?["error"]?.stringValue else { return [] }
     // The first of them is either in the summary, or one too many.
@@ -192,6 +193,9 @@ struct JobShow: AsyncParsableCommand {
 
   private static func text(ofOption name: String, _ value: JSON) -> String {
     if let text = value.stringValue { return text }
+    if name == "item_from" {
+      return "\(value[cell: "job"]), item \(value[cell: "index"]) of at most \(value[cell: "max"])"
+    }
     switch FileSection.step[name]?.shape {
     case .pairs where name == "resources": return ResourceFlags.text(value)
     case .commas: return value.elements.map(\.cell).joined(separator: ", ")

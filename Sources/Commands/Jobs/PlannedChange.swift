@@ -103,6 +103,7 @@ struct PlannedChange {
         case "spared": "`job stop --force` stops clean-ups too"
         case "not_started": "`--status created` selects such jobs"
         case "stopped": "`--skip-stopped` leaves such jobs out"
+        case "stale" where targets.isEmpty: "`job run --resume` repeats them"
         case "clean_up_repeated": "`job run --resume --from STEP` repeats a completed step"
         case "stale": "repeat with `hero-supervisor job retry \(targets)`, or use `job run --resume`"
         default: targets.isEmpty ? nil : "`hero-supervisor job retry \(targets)` covers the rest"

@@ -126,8 +126,8 @@ struct ScheduleBackfill: AsyncParsableCommand {
 
   /// Such as `12 completed, 1 failed of 31`.
   static func counts(of backfill: JSON) -> String {
-    let others = ["failed", "kept"].filter { backfill[$0] != 0 }.map { ", \(backfill[cell: $0]) \($0)" }
-    return "\(backfill[cell: "completed"]) completed\(others.joined()) of \(backfill[cell: "total"])"
+    let parts = ["completed", "failed", "kept"].filter { backfill[$0] != 0 }.map { "\(backfill[cell: $0]) \($0)" }
+    return "\(parts.isEmpty ? "0 completed" : parts.joined(separator: ", ")) of \(backfill[cell: "total"])"
   }
 
   static func summary(of backfill: JSON) -> String {

@@ -110,11 +110,10 @@ extension JobRecord {
   package var refusalOfRetry: SupervisorError? {
     let rules = job.rules
     guard status == .completed, rules.isList || rules.isCondition, !rules.always else { return nil }
-    let step = (job.stepName ?? "STEP")
-    let remedy = "repeat it with its dependents by running the pipeline with --resume --from \(step)"
-    return .invalidJob(
-      field: "id",
-      reason: "names a completed \(rules.isList ? "list" : "condition"), which later steps follow; \(remedy)")
+    return .nodeUnavailable(
+      nil,
+      "job \"\(job.id)\" is a completed \(rules.isList ? "list" : "condition"), which later steps follow; "
+        + "repeat it with them by running the pipeline with --resume --from \(job.stepName ?? "STEP")")
   }
 }
 

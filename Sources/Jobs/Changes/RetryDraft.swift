@@ -80,8 +80,9 @@ struct RetryDraft: Sendable {
       !$0.job.rules.always && $0.hasFailed && !skipped.contains($0.job.id) && $0.run.flatMap { runs[$0] } == nil
     }
     selection.note(.dependentLeft, failed.map(\.job.id), retry: Self.retryTargets(for: failed))
-    let stale = rest.filter { !$0.job.rules.always && $0.status == .completed }.map(\.job.id)
-    selection.note(.stale, stale, retry: stale)
+    let stale = rest.filter { !$0.job.rules.always && $0.status == .completed && !$0.isUnused }
+    let mayRetryStale = stale.allSatisfy { $0.refusalOfRetry == nil }
+    selection.note(.stale, stale.map(\.job.id), retry: mayRetryStale ? stale.map(\.job.id) : [])
     let repeated = selection.records.filter { record in
       let isWholeRun = record.run.flatMap { try? runs[$0]?.get() }?.closing.status == .completed
       return record.job.rules.always && record.status == .completed && !chosen.contains(record.job.id) && !isWholeRun

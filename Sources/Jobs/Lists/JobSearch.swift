@@ -65,7 +65,9 @@ package struct JobSearch: Sendable {
     if needle.isEmpty { return true }
     if case .error(let text)? = record.result, occurs(in: text) { return true }
     if occurs(in: record.job.id.rawValue) || occurs(in: record.job.payload) { return true }
-    return record.job.parameters.contains { occurs(in: "\($0.key)=\($0.value)") }
+    var variables = record.job.parameters
+    if record.run == nil { variables[ScheduledTime.dateVariable] = record.job.environment[ScheduledTime.dateVariable] }
+    return variables.contains { occurs(in: "\($0.key)=\($0.value)") }
   }
 
   private func occurs(in text: String) -> Bool {

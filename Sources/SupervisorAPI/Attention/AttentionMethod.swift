@@ -152,6 +152,8 @@ extension SupervisorAPI {
       let (runs, unreachable) = await registry.runs(of: schedules, limit: 1)
       let items = runs.compactMap { name, runs -> AttentionItem? in
         guard let run = runs.first, let words = Self.badOutcomes[run.outcome] else { return nil }
+        // The backfill's problem names it, and the run's time says nothing about when it failed.
+        if registry.schedules.notes(of: name).backfill?.progress.failures.contains(run.time) == true { return nil }
         return AttentionItem(
           kind: "last_run_failed", subject: name.rawValue, text: "The last run of \(name) \(words)",
           since: Timestamp(milliseconds: run.time * 1000),

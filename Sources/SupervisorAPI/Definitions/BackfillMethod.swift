@@ -44,13 +44,15 @@ extension SupervisorAPI {
     }
     let times = await SideThreads.requests.run { schedule.firings(in: terms, until: now) }
     guard (1...Backfill.maximumFirings).contains(times.count) else {
-      let fault =
-        times.isEmpty ? "no firing up to now" : "over \(Backfill.maximumFirings) firings; backfill it in parts"
-      throw .invalidField(params.field("from"), "begins a period with \(fault)")
+      let fault = times.isEmpty ? "no past firing" : "over \(Backfill.maximumFirings) firings"
+      let remedy = times.isEmpty ? "choose earlier dates, or more of them" : "backfill it in parts"
+      throw .invalidField(
+        params.field("from"), "is \(terms.dates.from), and up to \(terms.dates.to) the schedule has \(fault); \(remedy)"
+      )
     }
     try authenticator.countCall(creating: CollectionOfOne(schedule.job))
     // Only firings since the schedule's creation can need consent.
-    let examined = isDryRun ? times : isConfirmed || terms.reruns ? [] : times.filter { $0 >= schedule.createdAt }
+    let examined = isDryRun ? times : isConfirmed || terms.reruns ? [] : times.filter { $0 > schedule.createdAt }
     let actions = try await mapErrors { () async throws(SupervisorError) in
       try await registry.plan(backfilling: examined, of: entry, reruns: terms.reruns)
     }

@@ -85,7 +85,7 @@ extension Params {
     let given = try params("params")
     var wanted: [VariableName: String] = [:]
     for key in given.object.keys {
-      guard declared.contains(key) else {
+      guard declared.contains(key) || key == ScheduledTime.dateVariable.rawValue else {
         let known = declared.isEmpty ? "none" : declared.sorted().joined(separator: ", ")
         throw .invalidField(
           given.field(key.shortened(toBytes: 128)), "is not a parameter of the template, which has \(known)")

@@ -33,6 +33,7 @@ package struct FailedStep: Sendable {
       object["node"] = .string(attempt.node.rawValue)
       if let worker = attempt.worker { object["worker"] = .string(worker.rawValue) }
     }
+    if attempt != nil { object["item"] = record.job.branch?.item.map { .string($0.rawValue) } }
     object["error_lines"] = .array(record.errorLines(10).map(JSON.string))
     return .object(object)
   }
