@@ -35,8 +35,7 @@ export function show(main, {name}, signal, report) {
     const run = runs.find(({at}) => at === chosen) ?? runs.find(each => each.job_id && !["created", "queued"].includes(each.outcome)) ?? runs[0];
     showList(head, [schedule], () => "head", () => summarize(schedule, refresh));
     showList(details, [schedule], () => "details", describe);
-    showList(backfill, schedule.backfill ? [[schedule.backfill, obstacleOf(schedule)]] : [], () => "backfill", item =>
-      describeBackfill(name, ...item, refresh));
+    showList(backfill, schedule.backfill ? [schedule.backfill] : [], () => "backfill", item => describeBackfill(name, item, refresh));
     recent.hidden = !run;
     if (!run) return;
     showList(chart, [[schedule, run.at]], () => "chart", item => drawRuns(...item, at => {
@@ -79,14 +78,7 @@ function summarize(schedule, refresh) {
 
 const isUnfinished = backfill => ["running", "cancelling"].includes(backfill?.state);
 
-/** Why a backfill waits. The node reports errors, but not that a regular run has its turn. */
-function obstacleOf({backfill, overlap, runs}) {
-  if (backfill.waiting || backfill.state !== "running" || backfill.active_runs.length || overlap === "allow") return backfill.waiting;
-  const regular = runs.find(({outcome, job_id: id}) => id && ["created", "queued", "running"].includes(outcome));
-  return regular && `the run ${regular.job_id} has not finished`;
-}
-
-function describeBackfill(name, backfill, obstacle, refresh) {
+function describeBackfill(name, backfill, refresh) {
   const {from, to, parallel, rerun, total, completed, failed, kept, active_runs: active, failed_runs: failures} = backfill;
   const ended = completed + failed + kept;
   const parts = Object.entries({completed: completed + kept, failed, running: active.length, rest: total - ended - active.length})
@@ -113,7 +105,7 @@ function describeBackfill(name, backfill, obstacle, refresh) {
     h("p", {class: "tally"}, h("strong", {}, `${digits(ended)} of ${digits(total)} finished`),
       Object.entries({completed, failed, running: active.length}).map(([kind, runs]) => runs > 0 && h("span", {}, state(kind), ` ${digits(runs)}`)),
       kept > 0 && h("span", {}, `${digits(kept)} had completed before`)),
-    obstacle && h("p", {class: "warning"}, `Waiting: ${obstacle}`),
+    backfill.waiting && h("p", {class: "warning"}, `Waiting: ${backfill.waiting}`),
     links("In progress", active), links("Failed", failures, failed - failures.length));
 }
 
