@@ -260,8 +260,8 @@ def state_of(record: dict[str, Any]) -> str:
     return FAILED if record["status"] == "failed" else PENDING
 
 
-def faults(run: Run, states: dict[str, str], starts: list[Start], is_retry: bool = False) -> Iterator[str]:
-    """Compares the end of a round with the model. A retry keeps the written order only among the repeated steps."""
+def faults(run: Run, states: dict[str, str], starts: list[Start], is_ordered: bool = True) -> Iterator[str]:
+    """Compares the end of a round with the model. `is_ordered` says whether the written order counts."""
     for job in sorted(states.keys() | run.results.keys()):
         expected = run.results[job].state.replace(NOT_RUN, FAILED) if job in run.results else None
         if states.get(job) != expected:
@@ -272,7 +272,7 @@ def faults(run: Run, states: dict[str, str], starts: list[Start], is_retry: bool
     for position, start in enumerate(starts):
         if start.job in run.starts:
             yield from (f"{start.job} {fault}" for fault in start_faults(run, start))
-            if later := set(run.dependencies(start.job, with_order=not is_retry)) & set(order[position:]):
+            if later := set(run.dependencies(start.job, with_order=is_ordered)) & set(order[position:]):
                 yield f"{start.job} has started before {sorted(later)}"
 
 

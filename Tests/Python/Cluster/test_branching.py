@@ -88,7 +88,7 @@ class Trial:
         self.log.write_text("")
         self.story.append(str({job: (script.ending, len(script.lines)) for job, script in self.scripts.items()}))
 
-    def finish(self, jobs, is_retry=False):
+    def finish(self, jobs, is_retry=False, is_ordered=True):
         run = self.run
         if not is_retry:
             run.results = {job: run.results[job] for job in run.jobs if job not in jobs}
@@ -102,7 +102,7 @@ class Trial:
         self.wait("the run to end", lambda: model.PENDING not in self.states().values())
         states = self.states()
         outcome = states.pop("", None)
-        faults = list(model.faults(run, states, self.starts(), is_retry))
+        faults = list(model.faults(run, states, self.starts(), is_ordered))
         if self.kind == "template" and outcome != (model.FAILED if run.has_failed else model.COMPLETED):
             faults.append(f"the run is {outcome}")
         assert not faults, self.report(*faults)
@@ -117,9 +117,12 @@ class Trial:
         self.finish(jobs)
 
     def retry(self):
-        self.prepare(jobs := self.run.to_retry())
+        jobs = self.run.to_retry()
+        # The written order is a chain of dependencies, which a kept step between two retried ones interrupts.
+        is_ordered = not self.run.is_sequential or self.run.with_dependents(jobs) == jobs
+        self.prepare(jobs, may_hang=is_ordered)
         self.cli("job", "retry", self.name, "--yes")
-        self.finish(jobs, is_retry=True)
+        self.finish(jobs, is_retry=True, is_ordered=is_ordered)
 
     def change(self):
         """Changes a `max` or a list's command, or chooses a step to repeat. Returns the affected jobs, and flags."""
@@ -131,7 +134,7 @@ class Trial:
         if choice == "from":
             conditions = [step.condition for step in run.steps.values() if step.has_condition]
             name = dice.choice([*run.steps, *run.lists, *conditions])
-            return run.steps[name].members if name in run.steps else [name], ["--from", name]
+            return run.steps[name].jobs if name in run.steps else [name], ["--from", name]
         step = dice.choice(arrays)
         if choice == "max":
             step.size = dice.choice([size for size in range(1, model.LARGEST_MAX + 2) if size != step.size])

@@ -166,7 +166,7 @@ def test_a_retry_keeps_the_decision(shared, sandbox):
     shared.call("job.retry", job_id=f"{run.id}.no")
     assert run.ended().items() >= {"yes": "completed", "no": "skipped"}.items()
     assert [run.get(name)["attempt"] for name in ("yes.if", "no.if", "no")] == [1, 1, 0]
-    run.resume("--from", "no.if")
+    run.resume("--from", "no")
     assert run.ended()["no"] == "completed"
 
 
