@@ -104,14 +104,16 @@ extension StoreCheck {
       options.after = [JobID(trusted: "list")]
       options.branch.itemFrom = Branch.ItemSource(list: options.after[0], index: 2, maximum: 9)
       let job = Job.sample("member", runner: "a", options: options)
-      _ = try await under.store.create(.queued(job))
+      var store = under.store
+      _ = try await store.create(.queued(job))
       for (text, count) in [("a item=b, 100% é'\\1", 3), ("", 2)] {
-        _ = try await under.store.transition(
+        _ = try await store.transition(
           job.id, .narrowDependencies(to: [], item: ListItem(text, of: count), at: .at(1)))
-        let stored = try await under.reopen().record(job.id).job
+        store = try await under.reopen()
+        let stored = try await store.record(job.id).job
         #expect(stored == job && stored.branch?.item == ExactText(text) && stored.options?.arraySize == Int32(count))
-        _ = try await under.store.transition(job.id, .failed(at: .at(2)))
-        _ = try await under.store.transition(job.id, .retry(at: .at(3)))
+        _ = try await store.transition(job.id, .failed(at: .at(2)))
+        _ = try await store.transition(job.id, .retry(at: .at(3)))
       }
     },
     StoreCheck("jobs with a start deadline are paged, and are found by that time once it has passed") { under in
