@@ -174,6 +174,21 @@ def test_other_runs_have_a_time_only_if_they_are_given_one(node):
     assert len(node.call("template.runs", name="given")["runs"]) == 4
 
 
+def test_a_script_does_not_run_with_an_empty_date(node):
+    for script in 'echo "$HERO_DATE"', "echo ${HERO_DATE}x", "echo $HERO_SCHEDULED_AT":
+        node.call("template.set", name="dated", runner="r", steps={"a": {"payload": "true"}, "b": {"payload": script}})
+        refused = node.cli("run", "--template", "dated", check=False)
+        assert refused.returncode and "--scheduled-at is required" in refused.stderr, refused.stderr
+    assert node.call("template.runs", name="dated")["runs"] == []
+    for fields in (
+        {"payload": "echo $HERO_DATES"},
+        {"payload": "HERO_DATE=${HERO_DATE:-today}; echo $HERO_DATE"},
+        {"payload": "echo $HERO_DATE", "env_vars": {"HERO_DATE": "own"}},
+    ):
+        node.call("template.set", name="dated", runner="r", job=fields)
+        assert "id" in node.call("template.run", name="dated")
+
+
 @pytest.mark.parametrize("origin", ["flag", "trigger"])
 def test_a_resumed_or_retried_run_keeps_its_time_and_its_completed_steps(node, origin):
     name = f"resumed-{origin}"
@@ -226,6 +241,9 @@ def test_runs_are_found_by_a_parameter(node, shape):
     assert refused.returncode and "not a parameter of the template, which has FORMAT, TENANT" in refused.stderr
 
     assert listed("job", "list", "--search", f"TENANT={shape}") == runs[2::-1]
-    assert node.jobs(search="HERO_DATE=2024-03-01") == []
+    assert set(runs) <= {job["id"] for job in node.jobs(search="HERO_DATE=2024-03-01")}
+    assert node.jobs(search="HERO_DATE=2024-02-29") == []
+    assert listed("template", "runs", name, "--param", "HERO_DATE=2024-03-01") == runs[::-1]
+    assert listed("template", "runs", name, "--param", "HERO_DATE=2024-02-29") == []
     node.cli("job", "delete", "--search", f"TENANT={shape}-2", "--all")
     assert listed("template", "runs", name) == [runs[3], runs[1], runs[0]]
