@@ -38,7 +38,8 @@ struct StepBranch: Sendable {
     guard let maximum = given.integerValue ?? given.stringValue.flatMap({ Int64($0) }),
       (1...Int64(limit)).contains(maximum)
     else {
-      throw InvalidDefinition("\(path).array.max", "expected a number from 1 to \(limit), got \(quoted(given.stringValue ?? given.text))")
+      throw InvalidDefinition(
+        "\(path).array.max", "expected a number from 1 to \(limit), got \(quoted(given.stringValue ?? given.text))")
     }
     list = (name, Int(maximum))
   }
