@@ -49,10 +49,11 @@ struct CatalogTableTests {
        "backoff": {"kind": "linear", "seconds": 1.5, "factor": 2.5, "max_seconds": 9.5, "jitter": 0.5},
        "resources": {"cpus": 0.5}, "require": ["a=b c"], "directory": "/a priority=1",
        "stdin": "\(upload)", "inputs": "\(upload)", "args": ["x"], "artifacts": ["out"], "input_from": {"in": "a"},
-       "secret_env": {"A": "a"}}
+       "secret_env": {"A": "a"}, "is_condition": true, "is_list": true, "if_job": "a", "skip_with": ["a"],
+       "item_from": {"job": "a", "index": 2, "max": 3}}
       """)
     for field in JobField.options {
-      var given: JSONObject = ["id": "j", "runner": "r", "payload": ""]
+      var given: JSONObject = ["id": "j", "runner": "r", "payload": "true"]
       given[field.name] = samples[field.name]
       let job = try Params(given.withJobDefaults(caller: nil)).asJob()
       let options = try #require(job.options, "\(field.name) needs a sample")
