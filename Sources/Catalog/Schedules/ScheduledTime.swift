@@ -1,3 +1,4 @@
+import Glibc
 import JSONRPC
 import JobModel
 import Shell
@@ -65,8 +66,9 @@ extension Template {
       case .steps(let steps): steps.map(\.fields)
       }
     for job in jobs where job["executor"] == nil || job["executor"] == "shell" {
-      guard let script = job["payload"]?.stringValue?.utf8, script.contains("HERO_".utf8) else { continue }
-      for name in [ScheduledTime.dateVariable.rawValue, ScheduledTime.variable.rawValue] {
+      guard let text = job["payload"]?.stringValue else { continue }
+      let script = text.utf8
+      for name in [ScheduledTime.dateVariable, ScheduledTime.variable].map(\.rawValue) where strstr(text, name) != nil {
         let uses = script.ranges(of: "$\(name)".utf8).contains { script[$0.upperBound...].first?.isNameByte != true }
         guard uses || script.contains("${\(name)}".utf8),
           // The script may have a default or a test of its own.

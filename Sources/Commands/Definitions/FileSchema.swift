@@ -109,7 +109,12 @@ struct FileSchema {
         [
           Self.text, Self.texts,
           [
-            "type": "object", "properties": ["from": Self.text, "max": loosened(["type": "integer"])],
+            "type": "object",
+            "properties": [
+              "from": Self.text,
+              "max": loosened(["type": "integer", "minimum": 1, "maximum": .int(Int64(Branch.ItemSource.maximumItems))]
+              ),
+            ],
             "required": ["from"], "additionalProperties": false,
           ],
         ]

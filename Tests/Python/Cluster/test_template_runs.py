@@ -152,7 +152,7 @@ def test_scheduled_runs_take_turns_and_a_partial_run_is_completed(t):
     t.call("job.delete", job_id=f"{third}.two")
     t.gates.open(*(f"{run}.two" for run in (third, second, first)))
     assert t.result(second) == {"success": ""}
-    t.run(id=third, caller_id=f"schedule:{t.name}")
+    t.run(id=third, caller_id=f"schedule:{t.name}", scheduled_at=third.partition("@")[2])
     assert t.result(third) == {"success": ""}
     expected = [f"{run}.{step}" for run in (first, second, third) for step in ("one", "two")]
     assert t.gates.starts(f"{t.name}@") == expected
